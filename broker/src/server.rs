@@ -256,6 +256,7 @@ fn run_boxed(
             data_dir: folder.root().to_owned(),
             directory: Arc::clone(transport.directory()),
             unconfirmed_until_ms: Seedless::unconfirmed_until_ms(seedless.as_ref()),
+            sasl_plaintext: secured::sasl_plaintext(&config),
         }),
         identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),

@@ -58,7 +58,7 @@ pub use remote::{
 };
 pub use remote_storage::PartitionStorage;
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
-pub use security::{BrokerSecurity, ToleratedClient};
+pub use security::{BrokerSecurity, SaslPlaintext, ToleratedClient};
 pub use topic_builder::TopicBuilder;
 pub use transactions::{TransactionDescription, TransactionList, TransactionState};
 pub use users::{Quota, User, UserBuilder, UserKey};

@@ -71,8 +71,8 @@ pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
     GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, Quota, Recovery,
-    RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition,
-    ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
+    RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SaslPlaintext, SeekTo,
+    SoughtPartition, ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
     TransactionState, User, UserBuilder, UserKey,
 };
 pub use admin::{

@@ -72,6 +72,16 @@ pub struct About {
     pub directory: Arc<Directory>,
     /// Until this monotonic time, a blank broker may still learn that it has taken the place of a cluster's member.
     pub unconfirmed_until_ms: u64,
+    pub sasl_plaintext: SaslPlaintext,
+}
+
+/// The Kafka endpoints that accept a login without TLS.
+#[derive(Debug, Default)]
+pub struct SaslPlaintext {
+    /// Their positions.
+    pub endpoints: Vec<usize>,
+    /// What they offer without TLS in addition to SCRAM.
+    pub mechanisms: Vec<&'static str>,
 }
 
 /// The parts of a running broker.
@@ -187,6 +197,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
         data_dir: PathBuf::new(),
         directory: Arc::new(Directory::new(me, Arc::default())),
         unconfirmed_until_ms: 0,
+        sasl_plaintext: SaslPlaintext::default(),
     };
     let parts = Parts {
         about: Arc::new(about),

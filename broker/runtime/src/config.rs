@@ -253,6 +253,15 @@ struct Draft {
 /// The prefix of topic keys.
 const TOPIC: &str = "topic.";
 
+impl Config {
+    /// The positions in `kafka.listen` of the listeners that accept a login without TLS.
+    pub fn sasl_plaintext_endpoints(&self) -> Vec<usize> {
+        (0..self.kafka_listen.len())
+            .filter(|at| self.security.sasl_plaintext.contains(&self.kafka_listen[*at]))
+            .collect()
+    }
+}
+
 impl Draft {
     fn new() -> Draft {
         let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -341,6 +350,7 @@ impl Draft {
         }
         security::check(&self.config, &self.given)?;
         host::apply(&mut self.config, &mut self.given)?;
+        security::check_sasl_plaintext(&self.config)?;
         registry::yield_port(&mut self.config, &mut self.given);
         let config = self.config;
         let listeners = [

@@ -9,6 +9,7 @@ use std::{fmt, fs};
 
 use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
 
+use crate::api::server::SaslPlaintext;
 use crate::config::Config;
 use crate::ids::PartitionId;
 use crate::log::{DiskFs, FolderError, is_no_space, paths, peek};
@@ -125,6 +126,16 @@ fn in_command(command: &Command) -> Option<Evidence> {
 /// Without a key, a client may give its own topic that name. Brokers create theirs with an explicit durability.
 fn is_audit_trail(values: &TopicValues) -> bool {
     values.get("durability").is_some_and(|value| value.source == ConfigSource::Topic)
+}
+
+/// The Kafka listeners that accept a login without TLS. Logs a warning for each.
+pub(super) fn sasl_plaintext(config: &Config) -> SaslPlaintext {
+    let mechanisms = config.security.sasl_plaintext_mechanisms.clone();
+    let exposed = if mechanisms.is_empty() { "records" } else { "records and credentials" };
+    for address in &config.security.sasl_plaintext {
+        tracing::warn!(%address, "this Kafka listener accepts SASL_PLAINTEXT, so {exposed} cross the network unencrypted");
+    }
+    SaslPlaintext { endpoints: config.sasl_plaintext_endpoints(), mechanisms }
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! `caudal security status`: asks every broker, also those without the key or of an older release.
 
 use caudal_client::{
-    BrokerDescription, BrokerSecurity, Client, ClientBuilder, ClientConfig, Error, ErrorKind, ToleratedClient,
+    BrokerDescription, BrokerSecurity, Client, ClientBuilder, ClientConfig, Error, ErrorKind, SaslPlaintext,
+    ToleratedClient,
 };
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -30,6 +31,8 @@ struct Broker {
     caller: Option<String>,
     plaintext_peers: u32,
     tolerated: Vec<Tolerated>,
+    sasl_plaintext: Vec<String>,
+    sasl_plaintext_mechanisms: Vec<String>,
     #[serde(skip)]
     problems: Vec<String>,
 }
@@ -70,31 +73,40 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     }
 }
 
+type Security = (BrokerSecurity, SaslPlaintext);
+
 /// Anybody can forge an answer without TLS. So it is believed only if it says that the broker is not secured.
-async fn ask(own: ClientBuilder, plain: ClientBuilder, address: &str) -> Result<BrokerSecurity, Error> {
+async fn ask(own: ClientBuilder, plain: ClientBuilder, address: &str) -> Result<Security, Error> {
     let error = match own.connect().await {
-        Ok(client) => return client.admin().describe_security(Some(address)).await,
+        Ok(client) => {
+            let (admin, address) = (client.admin(), Some(address));
+            return Ok((
+                admin.describe_security(address).await?,
+                admin.describe_sasl_plaintext(address).await?,
+            ));
+        }
         Err(error) => error,
     };
     let Ok(client) = plain.connect().await else { return Err(error) };
     match client.admin().describe_security(Some(address)).await {
-        Ok(answer) if answer.authorities.is_empty() => Ok(answer),
+        Ok(answer) if answer.authorities.is_empty() => Ok((answer, SaslPlaintext::default())),
         Err(older) if older.kind() == ErrorKind::Unsupported => Err(older),
         _ => Err(error),
     }
 }
 
-fn describe(answer: Result<BrokerSecurity, Error>, broker: BrokerDescription) -> Broker {
+fn describe(answer: Result<Security, Error>, broker: BrokerDescription) -> Broker {
     let mut broker = Broker { node_id: broker.node_id, address: broker.address, ..Broker::default() };
     let (security, problem) = match answer {
         Err(error) if error.kind() == ErrorKind::Unsupported => {
             ("unsupported", "runs a release that does not support security: upgrade it".to_owned())
         }
         Err(error) => ("unknown", format!("cannot be queried: {error}")),
-        Ok(answer) if answer.authorities.is_empty() => {
+        Ok((answer, _)) if answer.authorities.is_empty() => {
             ("off", "has no cluster key: copy cluster.key to its host, and restart it".to_owned())
         }
-        Ok(BrokerSecurity { authorities, required, plaintext_peers, tolerated, caller, .. }) => {
+        Ok((BrokerSecurity { authorities, required, plaintext_peers, tolerated, caller, .. }, sasl)) => {
+            (broker.sasl_plaintext, broker.sasl_plaintext_mechanisms) = (sasl.addresses, sasl.mechanisms);
             if plaintext_peers > 0 {
                 broker.problems.push(format!(
                     "has {} to other brokers without TLS",
@@ -156,6 +168,15 @@ fn show(context: &Context, Document { brokers, problems }: &Document) -> Result<
         ]);
     }
     context.print_table(&table)?;
+    for broker in brokers.iter().filter(|broker| !broker.sasl_plaintext.is_empty()) {
+        let exposed = match broker.sasl_plaintext_mechanisms.join(" and ") {
+            mechanisms if mechanisms.is_empty() => "records are".to_owned(),
+            mechanisms => format!("records and the credentials of {mechanisms} are"),
+        };
+        let (node, addresses) = (broker.node_id, broker.sasl_plaintext.join(", "));
+        let line = format!("node {node} accepts SASL_PLAINTEXT at {addresses}: {exposed} not encrypted");
+        print((escaped(&line) + "\n").as_bytes())?;
+    }
     if !problems.is_empty() {
         return print(
             problems.iter().fold("\n".to_owned(), |all, problem| all + &escaped(problem) + "\n").as_bytes(),

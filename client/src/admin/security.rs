@@ -45,7 +45,30 @@ pub struct ToleratedClient {
     pub seen_ago: Duration,
 }
 
+/// The Kafka listeners of one broker that accept a login without TLS.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SaslPlaintext {
+    /// Their addresses as `HOST:PORT`; empty if there are none.
+    pub addresses: Vec<String>,
+    /// The mechanisms that they offer without TLS in addition to SCRAM. These expose a password or token.
+    pub mechanisms: Vec<String>,
+}
+
 impl Admin {
+    /// Asks the broker at `address`, or else any broker, where it accepts `SASL_PLAINTEXT`.
+    ///
+    /// # Errors
+    /// As [`Admin::describe_security`].
+    pub async fn describe_sasl_plaintext(&self, address: Option<&str>) -> Result<SaslPlaintext, Error> {
+        let response =
+            self.call_broker(address, methods::DESCRIBE_SECURITY, wire::DescribeSecurityRequest {}).await?;
+        Ok(SaslPlaintext {
+            addresses: response.sasl_plaintext_addresses,
+            mechanisms: response.sasl_plaintext_mechanisms,
+        })
+    }
+
     /// Asks the broker at `address`, or else any broker, how it is secured.
     ///
     /// # Errors

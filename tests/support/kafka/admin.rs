@@ -2,6 +2,7 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{create_topics, describe_configs, describe_quorum, incremental_alter_configs};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::kafka::client::Client;
 
@@ -10,7 +11,11 @@ pub const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
 
 /// The configuration of a resource, by key: value and source.
-pub async fn configs(client: &mut Client, of_type: i8, name: &str) -> Vec<(String, String, i8)> {
+pub async fn configs(
+    client: &mut Client<impl AsyncRead + AsyncWrite + Unpin>,
+    of_type: i8,
+    name: &str,
+) -> Vec<(String, String, i8)> {
     let resource = describe_configs::Resource {
         resource_type: of_type,
         resource_name: name.into(),

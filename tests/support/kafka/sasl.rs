@@ -4,12 +4,11 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{sasl_authenticate, sasl_handshake};
 use caudal_proto::scram::{Login, Mechanism};
 use caudal_proto::secret::Secret;
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::client::Client;
 
-impl Client<TlsStream<TcpStream>> {
+impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     pub async fn shake_hands(&mut self, version: i16, mechanism: &str) -> ErrorCode {
         self.ask(version, &sasl_handshake::Request { mechanism: mechanism.into() }).await.error_code
     }

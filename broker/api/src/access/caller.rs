@@ -22,6 +22,8 @@ pub(crate) struct Caller {
     pub address: IpAddr,
     pub listener: &'static str,
     pub encrypted: bool,
+    /// Its listener accepts a login without TLS.
+    pub allows_plaintext: bool,
     pub identity: Identity,
     pub needs: Needs,
 }
@@ -75,6 +77,7 @@ impl Caller {
         address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         listener: "grpc",
         encrypted: false,
+        allows_plaintext: false,
         identity: Identity::Anonymous,
         needs: Needs::Nothing,
     };
@@ -82,6 +85,11 @@ impl Caller {
     /// A client before its login.
     pub(crate) fn connected(address: IpAddr, listener: &'static str, proof: &Proof) -> Caller {
         Caller { address, listener, encrypted: *proof != Proof::Plaintext, ..Caller::NOBODY }
+    }
+
+    /// Whether its connection may carry a login.
+    pub(super) fn can_log_in(&self) -> bool {
+        self.encrypted || self.allows_plaintext
     }
 
     pub(crate) fn login(&self) -> Option<&Arc<Login>> {

@@ -118,7 +118,7 @@ impl Security {
                 self.tolerate(caller, right);
                 return Ok(Allowed(()));
             }
-            Verdict::Anonymous if caller.encrypted => NO_USER,
+            Verdict::Anonymous if caller.can_log_in() => NO_USER,
             Verdict::Anonymous => AccessRefusal::TlsRequired,
             Verdict::Denied => AccessRefusal::NotAllowed {
                 user: self.name(&caller.identity),

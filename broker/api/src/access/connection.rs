@@ -105,6 +105,11 @@ impl ClientConnection {
         ClientConnection { anonymous, proof, closer, outstanding, origin, proven: Mutex::default() }
     }
 
+    /// Lets the client log in without TLS.
+    pub fn allow_plaintext(&mut self) {
+        self.anonymous.allows_plaintext = true;
+    }
+
     pub fn is_encrypted(&self) -> bool {
         self.proof != Proof::Plaintext
     }

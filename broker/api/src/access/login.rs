@@ -55,7 +55,7 @@ impl Security {
     pub(crate) fn check_can_log_in(&self, caller: &Caller) -> Result<(), Refusal> {
         match self.mode {
             Mode::Open => Err(AccessRefusal::SecurityDisabled.into()),
-            _ if !caller.encrypted => Err(self.refused(caller, AccessRefusal::TlsRequired)),
+            _ if !caller.can_log_in() => Err(self.refused(caller, AccessRefusal::TlsRequired)),
             _ => Ok(()),
         }
     }

@@ -70,13 +70,33 @@ impl RequestContext {
     }
 
     /// # Errors
-    /// The broker has no users, or the connection is not encrypted.
+    /// The broker has no users, or the connection needs TLS for a login.
     pub fn check_can_log_in(&self) -> Result<(), Refusal> {
         self.security.check_can_log_in(&self.caller)
     }
 
     pub fn accepts_oidc(&self) -> bool {
         self.security.takes_oidc()
+    }
+
+    /// Whether the caller may use a SASL mechanism that sends its password or token as it is.
+    pub fn may_send_secret(&self, mechanism: &str) -> bool {
+        self.caller.encrypted || self.about.sasl_plaintext.mechanisms.contains(&mechanism)
+    }
+
+    /// Whether the Kafka endpoint at this position accepts a login without TLS.
+    pub fn is_sasl_plaintext(&self, endpoint: usize) -> bool {
+        self.about.sasl_plaintext.endpoints.contains(&endpoint)
+    }
+
+    /// Kafka's name for the security of the caller's listener. One that accepts clients with and without TLS is named as the caller
+    /// uses it.
+    pub fn security_protocol(&self) -> &'static str {
+        match &self.caller {
+            caller if caller.encrypted => "SASL_SSL",
+            caller if caller.allows_plaintext => "SASL_PLAINTEXT",
+            _ => "PLAINTEXT",
+        }
     }
 
     pub async fn verify_password(&self, name: &str, password: Secret) -> Result<Authenticated, Refusal> {

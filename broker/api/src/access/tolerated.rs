@@ -31,7 +31,7 @@ impl Security {
     pub(super) fn tolerate(&self, caller: &Caller, right: Right<'_>) {
         let lacked =
             |_| Rule::allowing(&self.name(&caller.identity), Right { name: &shown(right.name), ..right });
-        let (address, listener, plaintext) = (caller.host(), caller.listener, !caller.encrypted);
+        let (address, listener, plaintext) = (caller.host(), caller.listener, !caller.can_log_in());
         let client = Client { address, listener, plaintext, missing: caller.login().map(lacked) };
         let (now_ms, mut all) = (self.clock.now().mono_ms, self.tolerated.0.lock());
         if let Some(seen_ms) = all.get_mut(&client) {

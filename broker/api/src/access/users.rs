@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::tls::Mode;
@@ -21,6 +21,7 @@ use crate::RequestContext;
 use crate::cluster::control;
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{PASSWORD_BYTES_MAX, SALT_BYTES};
+use crate::server::SaslPlaintext;
 
 impl RequestContext {
     /// All users and rules.
@@ -113,6 +114,7 @@ impl RequestContext {
     /// The security settings of this broker, and the clients that it would reject if it required authentication.
     pub fn describe_security(&self) -> v1::DescribeSecurityResponse {
         let (tls, catalog) = (self.about.directory.tls(), self.views.catalog());
+        let SaslPlaintext { endpoints, mechanisms } = &self.about.sasl_plaintext;
         v1::DescribeSecurityResponse {
             node_id: self.node(),
             authorities: tls.authorities(),
@@ -125,6 +127,11 @@ impl RequestContext {
                 .members()
                 .filter_map(|member| self.kafka_address(member.id, 0))
                 .collect(),
+            sasl_plaintext_addresses: endpoints
+                .iter()
+                .filter_map(|at| self.kafka_address(NodeId(self.node()), *at))
+                .collect(),
+            sasl_plaintext_mechanisms: mechanisms.iter().map(|name| (*name).to_owned()).collect(),
         }
     }
 }

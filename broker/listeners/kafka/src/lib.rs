@@ -162,7 +162,7 @@ impl Listener for KafkaListener {
         share_groups.report_usage(&context);
         let destinations = Arc::clone(&self.destinations);
         let moved = destinations.register(context.shard());
-        Box::pin(serve(context, connections, moved, move |context| Kafka {
+        Box::pin(serve(context, endpoint, connections, moved, move |context| Kafka {
             is_librdkafka: AtomicBool::new(false),
             endpoint,
             settings: Arc::clone(&settings),
@@ -184,6 +184,7 @@ impl Listener for KafkaListener {
 /// Serves the connections of one shard until the broker stops and their begun requests are answered.
 async fn serve(
     context: RequestContext,
+    endpoint: usize,
     mut connections: Accepted,
     mut moved: mpsc::Receiver<Task<()>>,
     kafka: impl Fn(RequestContext) -> Kafka,
@@ -193,7 +194,10 @@ async fn serve(
         tokio::select! {
             accepted = connections.recv() => {
                 let Some(Ok(io)) = accepted else { break };
-                let client = context.accept(PROTOCOL.name, &io);
+                let mut client = context.accept(PROTOCOL.name, &io);
+                if context.is_sasl_plaintext(endpoint) {
+                    client.allow_plaintext();
+                }
                 match context.bind(&client) {
                     Ok(context) => drop(serving.spawn(connection::serve(kafka(context), io, client))),
                     Err(refusal) => connection::log_end(io.peer(), &refusal.into()),

@@ -89,7 +89,7 @@ fn refused(why: &'static str) -> Closed {
 }
 
 impl Exchange<'_> {
-    /// Without TLS no mechanism is offered, so the client keeps its password to itself.
+    /// A client does not send its password or token if the mechanism is not offered.
     async fn shake_hands(
         &mut self,
         context: &RequestContext,
@@ -97,15 +97,22 @@ impl Exchange<'_> {
         mechanism: &str,
     ) -> Result<(), Closed> {
         let possible = context.check_can_log_in();
-        let all = Mechanism::ALL.map(Mechanism::name).into_iter().chain([PLAIN]);
-        let all = all.chain(context.accepts_oidc().then_some(OAUTHBEARER));
+        let others = [PLAIN].into_iter().chain(context.accepts_oidc().then_some(OAUTHBEARER));
+        let others = others.filter(|name| context.may_send_secret(name));
+        let all = Mechanism::ALL.map(Mechanism::name).into_iter().chain(others);
         let offered: Vec<&str> = all.filter(|_| possible.is_ok()).collect();
         let is_offered = offered.contains(&mechanism);
         let error_code = if is_offered { ErrorCode::NONE } else { ErrorCode::UNSUPPORTED_SASL_MECHANISM };
         let mechanisms = offered.into_iter().map(Into::into).collect();
         self.respond(header, &sasl_handshake::Response { error_code, mechanisms }).await?;
         possible?;
-        if is_offered { Ok(()) } else { Err(refused("the client's sasl.mechanism is not supported")) }
+        match mechanism {
+            _ if is_offered => Ok(()),
+            PLAIN | OAUTHBEARER if !context.may_send_secret(mechanism) => Err(refused(
+                "without TLS, the client's sasl.mechanism must be SCRAM or one of kafka.sasl_plaintext_mechanisms",
+            )),
+            _ => Err(refused("the client's sasl.mechanism is not supported")),
+        }
     }
 
     /// The user, and the broker's last message.

@@ -1,5 +1,9 @@
 //! The table of the broker's configuration keys.
 
+use std::net::SocketAddr;
+
+use caudal_proto::scram::Mechanism;
+
 use crate::limits::{
     ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MOVE_BYTES_PER_SECOND_MIN,
     OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
@@ -10,7 +14,7 @@ use super::error::unknown;
 use super::values::{boolean, host, host_and_port, label, listen, not_blank, one_of, path, seed, size_in};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
-    push,
+    push, security,
 };
 
 /// A key of the configuration.
@@ -131,11 +135,7 @@ const KEYS: &[Key] = &[
               If this is not set, the broker starts without the listener when the default port is in use, \
               or when peer.listen is reachable from other machines and node.host is not set. See \
               docs/reference/kafka-protocol.md.",
-        set: |config, text| {
-            let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty());
-            config.kafka_listen = addresses.map(listen).collect::<Result<_, _>>()?;
-            Ok(())
-        },
+        set: |config, text| addresses(text).map(|addresses| config.kafka_listen = addresses),
     },
     Key {
         name: "kafka.advertise",
@@ -147,6 +147,29 @@ const KEYS: &[Key] = &[
         set: |config, text| {
             config.kafka_advertise =
                 text.split(',').map(|address| host_and_port(address.trim())).collect::<Result<_, _>>()?;
+            Ok(())
+        },
+    },
+    Key {
+        name: security::SASL_PLAINTEXT,
+        kind: Kind::Text,
+        default: None,
+        example: "10.0.0.5:9094",
+        doc: "The addresses of kafka.listen that also accept SASL_PLAINTEXT, separated by commas. Logins and ACLs stay required, \
+              but records cross the network unencrypted.",
+        set: |config, text| addresses(text).map(|addresses| config.security.sasl_plaintext = addresses),
+    },
+    Key {
+        name: security::SASL_PLAINTEXT_MECHANISMS,
+        kind: Kind::List,
+        default: None,
+        example: "PLAIN",
+        doc: "The mechanisms that those addresses offer without TLS in addition to SCRAM: PLAIN and OAUTHBEARER. They send a \
+              password or token in the clear, which is also valid on every other listener.",
+        set: |config, text| {
+            let added = items(text).filter(|name| Mechanism::named(name).is_none());
+            let known = |name| one_of(name, [("PLAIN", "PLAIN"), ("OAUTHBEARER", "OAUTHBEARER")]);
+            config.security.sasl_plaintext_mechanisms = added.map(known).collect::<Result<_, _>>()?;
             Ok(())
         },
     },
@@ -626,6 +649,14 @@ pub(super) fn all() -> impl Iterator<Item = &'static Key> {
 /// The table's entry for a key.
 pub(super) fn find(name: &str) -> Result<&'static Key, ConfigError> {
     all().find(|key| key.name == name).ok_or_else(|| unknown(name))
+}
+
+fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+fn addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
+    items(text).map(listen).collect()
 }
 
 fn retention_ms(text: &str) -> Result<i64, String> {

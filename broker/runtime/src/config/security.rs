@@ -1,6 +1,7 @@
 //! Where a broker's keys and certificates are. The files are read when it starts.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,7 +14,9 @@ use super::{Config, ConfigError};
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 /// Keys that need the cluster key, each with other keys that must be set too.
-const NEEDS: [(&str, &[&str]); 9] = [
+const NEEDS: [(&str, &[&str]); 11] = [
+    (SASL_PLAINTEXT, &[]),
+    (SASL_PLAINTEXT_MECHANISMS, &[SASL_PLAINTEXT]),
     ("tls.certificate", &["tls.key"]),
     ("tls.key", &["tls.certificate"]),
     ("tls.client_authority", &[]),
@@ -24,6 +27,9 @@ const NEEDS: [(&str, &[&str]); 9] = [
     ("oidc.issuer", &[OIDC_KEYS]),
     ("oidc.audience", &[OIDC_KEYS]),
 ];
+
+pub(super) const SASL_PLAINTEXT: &str = "kafka.sasl_plaintext";
+pub(super) const SASL_PLAINTEXT_MECHANISMS: &str = "kafka.sasl_plaintext_mechanisms";
 
 const OIDC_KEYS: &str = "oidc.keys_url or oidc.keys";
 
@@ -42,6 +48,10 @@ pub struct Security {
     pub certificate_key: Option<PathBuf>,
     /// `tls.client_authority`: further authorities of client certificates.
     pub client_authority: Option<PathBuf>,
+    /// `kafka.sasl_plaintext`: the addresses of `kafka.listen` that accept a login without TLS.
+    pub sasl_plaintext: Vec<SocketAddr>,
+    /// `kafka.sasl_plaintext_mechanisms`: what those offer without TLS in addition to SCRAM.
+    pub sasl_plaintext_mechanisms: Vec<&'static str>,
 }
 
 /// Which OIDC tokens are accepted.
@@ -113,4 +123,16 @@ pub(super) fn check(config: &Config, given: &Given) -> Result<(), ConfigError> {
         return Err(ConfigError::NoKey { key });
     }
     Ok(())
+}
+
+/// Checks that `kafka.sasl_plaintext` names only listeners. To be called when their addresses are final.
+pub(super) fn check_sasl_plaintext(config: &Config) -> Result<(), ConfigError> {
+    match config.security.sasl_plaintext.iter().find(|address| !config.kafka_listen.contains(address)) {
+        Some(address) => Err(ConfigError::Value {
+            key: SASL_PLAINTEXT.to_owned(),
+            value: address.to_string(),
+            why: "expected addresses that are also in kafka.listen".to_owned(),
+        }),
+        None => Ok(()),
+    }
 }

@@ -2,6 +2,7 @@
 //! change it.
 
 use bytestring::ByteString;
+use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::topics::{ConfigSource, TOPIC_KEYS};
 use caudal_kafka::PRODUCE_FRAME_MAX;
 
@@ -31,9 +32,9 @@ const OF_TOPICS: &[(&str, &str)] = &[
 /// All entries.
 pub(super) fn entries(kafka: &Kafka) -> Vec<Entry> {
     let node = kafka.context.node();
-    let own = kafka.brokers().into_iter().find(|broker| broker.node_id == node);
-    let rack = own.as_ref().and_then(|broker| broker.rack.clone()).unwrap_or_default();
-    let address = own.map(|broker| format!("PLAINTEXT://{}:{}", broker.host, broker.port));
+    let rack = kafka.context.rack(NodeId(node)).unwrap_or_default().into();
+    let address = kafka.context.kafka_address(NodeId(node), kafka.endpoint);
+    let address = address.map(|address| format!("{}://{address}", kafka.context.security_protocol()));
     let set: [(&'static str, ByteString); 7] = [
         ("advertised.listeners", address.unwrap_or_default().into()),
         ("auto.create.topics.enable", kafka.settings.new_topics.create.to_string().into()),

@@ -85,7 +85,7 @@ pub(crate) async fn describe_quorum(
     let node = |broker: caudal_kafka::messages::leader::NodeEndpoint| Node {
         node_id: broker.node_id,
         listeners: vec![Listener {
-            name: "PLAINTEXT".into(),
+            name: kafka.context.security_protocol().into(),
             host: broker.host,
             port: u16::try_from(broker.port).unwrap_or(0),
         }],
