@@ -21,6 +21,7 @@ mod secured;
 mod seedless;
 mod shards;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
@@ -36,7 +37,7 @@ pub use self::seedless::SecondCluster;
 use crate::api::server::About;
 use crate::config::Config;
 use crate::ids::{PartitionId, TopicId};
-use crate::log::{Fatal, Folder, FolderError, Fs, journal, meta};
+use crate::log::{Fatal, Folder, FolderError, Fs, Home, journal, meta};
 use crate::node::Identity;
 use crate::runtime::catch_up::CatchUpReader;
 use crate::runtime::clock::Clock;
@@ -246,18 +247,13 @@ fn run_boxed(
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
     let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
     let broker = Broker {
-        about: Arc::new(About {
-            topic_defaults: config.topic.clone(),
-            budgets: config.budgets,
-            registry: config.registry,
-            cluster: home.cluster_id.to_string(),
-            address: address.clone(),
-            endpoints,
-            data_dir: folder.root().to_owned(),
-            directory: Arc::clone(transport.directory()),
-            unconfirmed_until_ms: Seedless::unconfirmed_until_ms(seedless.as_ref()),
-            sasl_plaintext: secured::sasl_plaintext(&config),
-        }),
+        about: Arc::new(about(
+            &config,
+            (&home, &folder),
+            (&address, endpoints),
+            &transport,
+            seedless.as_ref(),
+        )),
         identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
@@ -325,6 +321,28 @@ fn answer_brokers(
 /// The runtime of the thread that starts and stops the broker.
 fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
+}
+
+fn about(
+    config: &Config,
+    (home, folder): (&Home, &Folder),
+    (address, endpoints): (&str, BTreeMap<&'static str, Vec<String>>),
+    transport: &Transport,
+    seedless: Option<&Seedless>,
+) -> About {
+    About {
+        topic_defaults: config.topic.clone(),
+        budgets: config.budgets,
+        registry: config.registry,
+        cluster: home.cluster_id.to_string(),
+        address: address.to_owned(),
+        endpoints,
+        data_dir: folder.root().to_owned(),
+        directory: Arc::clone(transport.directory()),
+        unconfirmed_until_ms: Seedless::unconfirmed_until_ms(seedless),
+        sasl_plaintext: secured::sasl_plaintext(config),
+        user_rules: config.security.user_rules.clone(),
+    }
 }
 
 /// Opens the data folder and logs its path: an empty folder may be a disk that is not mounted.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::config::UserRules;
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::lifecycle::Lifecycle;
 use caudal_broker_runtime::meters::{Meters, ShardMeter};
@@ -73,6 +74,7 @@ pub struct About {
     /// Until this monotonic time, a blank broker may still learn that it has taken the place of a cluster's member.
     pub unconfirmed_until_ms: u64,
     pub sasl_plaintext: SaslPlaintext,
+    pub user_rules: UserRules,
 }
 
 /// The Kafka endpoints that accept a login without TLS.
@@ -102,7 +104,8 @@ pub struct Parts {
 pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let Parts { about, handle, views, readers, clock, life, meters, oidc, connections } = parts;
     let tls = about.directory.tls();
-    let security = Arc::new(Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections));
+    let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
+    let security = Arc::new(security.with_user_rules(about.user_rules.clone()));
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
     let validating = Arc::<Validating>::default();
@@ -198,6 +201,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
         directory: Arc::new(Directory::new(me, Arc::default())),
         unconfirmed_until_ms: 0,
         sasl_plaintext: SaslPlaintext::default(),
+        user_rules: UserRules::default(),
     };
     let parts = Parts {
         about: Arc::new(about),

@@ -27,6 +27,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod text;
+mod user_rules;
 mod values;
 
 pub use caudal_display::units::{parse_duration, parse_size, plain_topic_value};
@@ -38,6 +39,7 @@ pub use remote::{Remote, RemoteOptions};
 pub use security::{KeySource, Oidc, Security};
 pub use settings::{Setting, Source};
 pub use text::{not_toml, read_text};
+pub use user_rules::UserRules;
 pub use values::folder;
 
 /// How a broker runs.

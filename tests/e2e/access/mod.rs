@@ -13,6 +13,7 @@ mod sasl_plaintext;
 mod site;
 mod table;
 mod throttle;
+mod user_rules;
 
 use base64::Engine;
 use caudal_harness::{cluster_key, wait};

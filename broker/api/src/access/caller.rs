@@ -56,6 +56,8 @@ pub(super) enum ProvenBy {
         subject: (SubjectKind, Arc<str>),
         until_ms: Option<i64>,
     },
+    /// A certificate from whose subject `tls.user_rules` derives the user's name.
+    Rule,
     /// A token that is signed with one of the user's keys.
     Key {
         id: String,
@@ -138,7 +140,10 @@ impl Login {
                 None
             }
             ProvenBy::Key { .. } | ProvenBy::AccessKey { .. } => return Err(ended("the key was revoked")),
-            ProvenBy::ClusterKey => None,
+            ProvenBy::Rule if user.admin => {
+                return Err(ended("the user became an admin, whom no rule may name"));
+            }
+            ProvenBy::Rule | ProvenBy::ClusterKey => None,
         };
         Ok((user, until_ms))
     }

@@ -3,6 +3,7 @@
 //! An unknown name costs the same work as a wrong password, and gets the same answers.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
@@ -20,7 +21,7 @@ use super::caller::{Caller, Identity, ProvenBy};
 use super::tokens::Claims;
 use super::{Security, random, service_account};
 use crate::errors::{check_count, shown};
-use crate::limits::{SALT_BYTES, SCRAM_MESSAGE_BYTES_MAX, TOKEN_MS};
+use crate::limits::{AUDIT_TEXT_CHARS_MAX, SALT_BYTES, SCRAM_MESSAGE_BYTES_MAX, SUBJECT_LOG_MS, TOKEN_MS};
 
 /// A SCRAM login between its two steps.
 pub struct Scram {
@@ -38,17 +39,49 @@ impl Security {
             Proof::Broker => return Identity::Broker,
             Proof::Operator => Identity::Operator,
             Proof::User(id) => self.identity(UserId(*id), ProvenBy::ClusterKey),
-            Proof::Subject(subject) => {
-                let stored = self.subjects.stored(self.views.catalog().access(), subject);
-                let stored = stored.inspect_err(|why| self.audit_failure(caller, "", why));
-                let identity =
-                    stored.ok().and_then(|stored| self.of_subject(SubjectKind::Certificate, &stored, None));
-                let Some(identity) = identity else { return Identity::Anonymous };
-                identity
-            }
+            Proof::Subject(subject) => match self.of_certificate_subject(subject) {
+                Ok(identity) => identity,
+                Err(why) => {
+                    self.report_subject(caller, &why);
+                    return Identity::Anonymous;
+                }
+            },
         };
         self.audit_login(caller, &identity, "certificate");
         identity
+    }
+
+    /// The user to whom a subject is mapped, or else the one that `tls.user_rules` names.
+    fn of_certificate_subject(&self, subject: &Arc<str>) -> Result<Identity, String> {
+        let catalog = self.views.catalog();
+        let unmapped = || format!("the certificate subject \"{subject}\" is not mapped to a user");
+        if let Some(stored) = self.subjects.stored(catalog.access(), subject)? {
+            return self.of_subject(SubjectKind::Certificate, &stored, None).ok_or_else(unmapped);
+        }
+        let name = self
+            .user_rules
+            .user(subject)
+            .ok_or_else(|| unmapped() + ", and matches no rule of tls.user_rules")?;
+        let why = match catalog.access().named(&name) {
+            Ok(user) if !user.admin => return Ok(self.identity(user.id, ProvenBy::Rule)),
+            // Otherwise whoever gets a certificate with that name from the CA controls the cluster.
+            Ok(_) => "is an admin: map the subject with `caudal user alter --certificate-subject`",
+            Err(_) => "does not exist",
+        };
+        Err(format!(
+            "tls.user_rules maps the certificate subject \"{subject}\" to the user {name:?}, who {why}"
+        ))
+    }
+
+    /// A Kafka client only sees its connection close, so the log must have the reason. The client may still log in with SASL.
+    fn report_subject(&self, caller: &Caller, why: &str) {
+        self.audit_failure(caller, "", why);
+        let now_ms = self.clock.now().mono_ms;
+        let next = |due_ms| (due_ms <= now_ms).then_some(now_ms + SUBJECT_LOG_MS);
+        if self.next_subject_log_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
+            let why: String = why.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
+            tracing::info!(address = %caller.host(), ?why, "a client certificate authenticates no user");
+        }
     }
 
     /// Errors: this connection cannot carry a login.

@@ -31,10 +31,12 @@ mod unproven;
 mod users;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 pub use caudal_broker_base::rights::{Operation, ResourceType, Right};
 use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::config::UserRules;
 pub use caudal_broker_runtime::config::{PushDestination, PushHost};
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::tls::Mode;
@@ -66,6 +68,9 @@ pub(crate) struct Security {
     clock: Clock,
     provider: Option<Arc<Provider>>,
     subjects: subjects::Subjects,
+    user_rules: UserRules,
+    /// When the next rejected certificate may be logged, by the monotonic clock.
+    next_subject_log_ms: AtomicU64,
     tokens: tokens::Tokens,
     guesses: guesses::Guesses,
     deriving: Permits,
@@ -92,6 +97,8 @@ impl Security {
             clock,
             provider,
             subjects: subjects::Subjects::default(),
+            user_rules: UserRules::default(),
+            next_subject_log_ms: AtomicU64::new(0),
             tokens: tokens::Tokens::new(),
             guesses: guesses::Guesses::default(),
             deriving: Permits::new(DERIVATIONS_AT_ONCE / 2, DERIVATIONS_AT_ONCE),
@@ -100,6 +107,10 @@ impl Security {
             audit: audit::Audit::default(),
             changed: watch::Sender::new(()),
         }
+    }
+
+    pub(crate) fn with_user_rules(self, user_rules: UserRules) -> Security {
+        Security { user_rules, ..self }
     }
 
     /// Ends logins and connections whose time is over.

@@ -45,14 +45,18 @@ type Spellings = BTreeMap<Name, Vec<Arc<str>>>;
 pub(super) struct Subjects(Mutex<(Weak<Access>, Spellings)>);
 
 impl Subjects {
-    /// The stored subject that is the same name as `subject`. An identical spelling has priority.
+    /// The stored subject that is the same name as `subject`, if a user has it. An identical spelling has priority.
     ///
     /// # Errors
-    /// No user has the name, or several have it in different spellings.
-    pub(super) fn stored(&self, access: &Arc<Access>, subject: &Arc<str>) -> Result<Arc<str>, String> {
+    /// Several users have it in different spellings.
+    pub(super) fn stored(
+        &self,
+        access: &Arc<Access>,
+        subject: &Arc<str>,
+    ) -> Result<Option<Arc<str>>, String> {
         let user = |subject: &Arc<str>| access.of_subject(SubjectKind::Certificate, subject);
         if user(subject).is_some() {
-            return Ok(Arc::clone(subject));
+            return Ok(Some(Arc::clone(subject)));
         }
         let mut index = self.0.lock();
         if !Weak::ptr_eq(&index.0, &Arc::downgrade(access)) {
@@ -60,12 +64,12 @@ impl Subjects {
         }
         match Name::parse(subject).and_then(|name| index.1.get(&name)).map(Vec::as_slice) {
             Some([first, others @ ..]) if others.iter().all(|other| user(other) == user(first)) => {
-                Ok(Arc::clone(first))
+                Ok(Some(Arc::clone(first)))
             }
             Some(_) => Err(format!(
                 "the certificate subject \"{subject}\" is mapped to several users: map it to only one"
             )),
-            None => Err(format!("the certificate subject \"{subject}\" is not mapped to a user")),
+            None => Ok(None),
         }
     }
 }

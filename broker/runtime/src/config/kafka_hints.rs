@@ -34,6 +34,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("rsm.config.", "remote.options"),
     ("ssl.keystore.", "tls.certificate"),
     ("ssl.truststore.", "tls.client_authority"),
+    ("ssl.principal.mapping.rules", "tls.user_rules"),
     ("ssl.client.auth", "tls.client_authority"),
     ("sasl.oauthbearer.jwks.endpoint.url", "oidc.keys_url"),
     ("sasl.oauthbearer.expected.issuer", "oidc.issuer"),

@@ -13,8 +13,8 @@ use crate::limits::{
 use super::error::unknown;
 use super::values::{boolean, host, host_and_port, label, listen, not_blank, one_of, path, seed, size_in};
 use super::{
-    Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
-    push, security,
+    Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, UserRules, console, parse_duration,
+    parse_size, push, security,
 };
 
 /// A key of the configuration.
@@ -554,6 +554,15 @@ const KEYS: &[Key] = &[
         doc: "A PEM file with the CAs that are trusted for client certificates (mTLS). A certificate \
               authenticates the user to whom its subject is mapped.",
         set: |config, text| path(text).map(|path| config.security.client_authority = Some(path)),
+    },
+    Key {
+        name: "tls.user_rules",
+        kind: Kind::Text,
+        default: None,
+        example: "RULE:^CN=([^,]+),OU=Services,O=Shop$/$1/L",
+        doc: "Rules that derive a user name from the subject of a client certificate that is not mapped to a user, in the syntax \
+              of Kafka's ssl.principal.mapping.rules. The user must exist, and must not be an admin.",
+        set: |config, text| UserRules::parse(text).map(|rules| config.security.user_rules = rules),
     },
     Key {
         name: "oidc.keys",

@@ -8,18 +8,19 @@ use std::time::Duration;
 use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
 
 use super::settings::Given;
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, UserRules};
 
 /// Where systemd puts the files of `LoadCredential`.
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 /// Keys that need the cluster key, each with other keys that must be set too.
-const NEEDS: [(&str, &[&str]); 11] = [
+const NEEDS: [(&str, &[&str]); 12] = [
     (SASL_PLAINTEXT, &[]),
     (SASL_PLAINTEXT_MECHANISMS, &[SASL_PLAINTEXT]),
     ("tls.certificate", &["tls.key"]),
     ("tls.key", &["tls.certificate"]),
     ("tls.client_authority", &[]),
+    ("tls.user_rules", &["tls.client_authority"]),
     ("oidc.keys", &["oidc.issuer", "oidc.audience"]),
     ("oidc.keys_url", &["oidc.issuer", "oidc.audience"]),
     ("oidc.ca_file", &["oidc.keys_url"]),
@@ -48,6 +49,8 @@ pub struct Security {
     pub certificate_key: Option<PathBuf>,
     /// `tls.client_authority`: further authorities of client certificates.
     pub client_authority: Option<PathBuf>,
+    /// `tls.user_rules`: the users of their subjects.
+    pub user_rules: UserRules,
     /// `kafka.sasl_plaintext`: the addresses of `kafka.listen` that accept a login without TLS.
     pub sasl_plaintext: Vec<SocketAddr>,
     /// `kafka.sasl_plaintext_mechanisms`: what those offer without TLS in addition to SCRAM.
