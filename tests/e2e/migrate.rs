@@ -1,5 +1,6 @@
 //! `caudal migrate`, with another Caudal as the source. `.ci/long` has the same against Apache Kafka.
 
+mod acls;
 mod bad_input;
 mod cutover;
 

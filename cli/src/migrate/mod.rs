@@ -1,5 +1,6 @@
 //! `caudal migrate`: copies topics and group offsets from Kafka.
 
+mod acls;
 mod dry_run;
 mod finish;
 mod metrics;
@@ -28,6 +29,7 @@ const EXAMPLES: &str = "Examples:
   caudal migrate --from kafka-1:9093 --source-config client.properties --topic 'orders*'
   caudal migrate --from kafka-1:9092 --from-registry http://registry:8081
   caudal migrate --from main-1:9092 --source-profile main --users --queues --metrics 127.0.0.1:9172
+  caudal migrate acls --from kafka-1:9093 --source-config client.properties
   caudal migrate finish --from kafka-1:9092";
 
 /// How long `--once` waits for open transactions by default.
@@ -62,6 +64,7 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     Finish(Box<finish::Args>),
+    Acls(acls::Args),
 }
 
 /// The flags that name the source and its topics.
@@ -176,15 +179,21 @@ struct Document {
     errors: Vec<String>,
 }
 
-/// Runs `migrate` or `migrate finish`.
+/// Runs `migrate` or one of its subcommands.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    if let Some(Command::Finish(finish)) = args.subcommand {
-        // Ignoring `--topic` or `--dry-run` here would finish more than the user intends.
+    if let Some(command) = args.subcommand {
+        // Ignoring `--topic` or `--dry-run` here would change more than the user intends.
         let has_values = args.replicas.is_some() || args.wait.is_some() || args.metrics.is_some();
         if args.source != Source::default() || has_values || args.dry_run || args.once {
-            return Err(Failure::usage("the options of `caudal migrate finish` must follow the word finish"));
+            let word = if matches!(command, Command::Acls(_)) { "acls" } else { "finish" };
+            return Err(Failure::usage(format!(
+                "the options of `caudal migrate {word}` must follow the word {word}"
+            )));
         }
-        return finish::run(context, *finish).await;
+        return match command {
+            Command::Finish(finish) => finish::run(context, *finish).await,
+            Command::Acls(acls) => acls::run(context, acls).await,
+        };
     }
     let metrics = match &args.metrics {
         Some(address) => Some(Metrics::serve(context, address).await?),

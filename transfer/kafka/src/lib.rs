@@ -3,6 +3,7 @@
 //! Unlike a consumer library, it returns record batches as the brokers store them, so that they can be copied without
 //! decompression. It only reads, and it speaks to Kafka 2.1 and later. Begin with [`Client::connect`].
 
+mod acls;
 mod client;
 mod committed;
 mod connection;
@@ -23,6 +24,7 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
+pub use acls::Acl;
 pub use client::Client;
 pub use error::Error;
 pub use fetch::Fetched;

@@ -93,6 +93,15 @@ pub enum Error {
         "the topics are writable, but the registry may still reject new schemas: {cause}; run `caudal migrate finish --force` for the same topics"
     )]
     RegistryRelease { cause: Box<Error> },
+    #[error(
+        "the source has no authorizer, so it has no ACLs to copy: grant permissions with `caudal access allow`"
+    )]
+    NoAuthorizer,
+    #[error(
+        "nothing was copied, because {count} of the source's denials cannot be converted, and clients could gain permissions \
+         without them: on the source, replace them with denials of single users and addresses, or remove them"
+    )]
+    LostDenials { count: usize },
     #[error("cannot copy {subject}: {cause}")]
     Access { subject: String, cause: caudal_client::Error },
     #[error(

@@ -87,3 +87,6 @@ pub(super) const REGISTRY_BYTES_MAX: usize = 256 << 20;
 
 /// The pause after copying schemas is this many times as long as the copy took, to limit the load on a large source.
 pub(super) const REGISTRY_PAUSE_FACTOR: i64 = 4;
+
+/// The longest name of a user or resource that a broker accepts in an ACL.
+pub(super) const ACL_NAME_BYTES: usize = 249;

@@ -4,6 +4,7 @@
 //! `consumers` copies `groups` and `queues` when the records of a `checkpoint` have arrived, and `standby` combines these with
 //! `users`. `follow`, `once`, `dry_run`, `finish` and `failover` are the commands. Nothing is stored outside the target cluster.
 
+mod acls;
 mod checkpoint;
 mod consumers;
 mod copies;
@@ -43,6 +44,7 @@ use caudal_client::{Admin, Client};
 use caudal_transfer_kafka::{self as kafka, Partition, Security};
 use tokio::sync::Semaphore;
 
+pub use acls::{AclPlan, Loss, SkippedAcl};
 pub use dry_run::{DryRun, GroupReport, TopicReport};
 pub use error::{Activity, Error};
 pub use failover::Failover;

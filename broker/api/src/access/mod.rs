@@ -54,6 +54,7 @@ use self::oidc::Provider;
 pub use self::rules::{host as parse_host, message as rule_message, parse as parse_rule};
 pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
+pub use self::subjects::Name as SubjectName;
 pub use self::users::{credential as scram_credential, mechanism as scram_mechanism};
 use crate::RequestContext;
 use crate::budget::permits::Permits;

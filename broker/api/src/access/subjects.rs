@@ -27,7 +27,7 @@ const ALIASES: [(&str, &str); 10] = [
 
 /// A distinguished name: its relative names in the order of RFC 4514, each with its attributes sorted.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Name(Vec<Vec<(ObjectIdentifier, Value)>>);
+pub struct Name(Vec<Vec<(ObjectIdentifier, Value)>>);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Value {
@@ -87,7 +87,7 @@ fn spellings(access: &Access) -> Spellings {
 
 impl Name {
     /// Reads RFC 4514 with the spaces and quotes of RFC 1779, or the `/O=Shop/CN=billing` of OpenSSL's `-subj`.
-    fn parse(text: &str) -> Option<Name> {
+    pub fn parse(text: &str) -> Option<Name> {
         let text = text.strip_prefix("subject=").unwrap_or(text).trim_start();
         let (mut rest, separator) = text.strip_prefix('/').map_or((text, b','), |rest| (rest, b'/'));
         let (mut names, mut attributes) = (Vec::new(), Vec::new());
