@@ -18,6 +18,7 @@ struct Document<'a> {
     users: &'a [String],
     queues: &'a [String],
     schemas: usize,
+    warnings: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -54,6 +55,7 @@ pub(super) fn show(context: &Context, plan: DryRun) -> Result<(), Failure> {
         users: &plan.users,
         queues: &plan.queues,
         schemas: plan.schemas,
+        warnings: &plan.warnings,
     };
     if context.json {
         context.print_json(&document)?;
@@ -112,5 +114,7 @@ fn text(document: &Document<'_>) -> String {
         0 => "Schemas: none are copied; see --from-registry.\n".to_owned(),
         count => format!("Schemas: {count}, with their ids.\n"),
     };
-    text + &notes + "Transactional ids are not copied.\n"
+    notes += "Transactional ids are not copied.\n";
+    notes.extend(document.warnings.iter().map(|warning| escaped(&format!("Check: {warning}")) + "\n"));
+    text + &notes
 }

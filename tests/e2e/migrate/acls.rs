@@ -33,6 +33,13 @@ fn acls_are_added_once_and_nothing_is_removed() {
     ] {
         source.ok(command);
     }
+    source.ok("topic create public");
+    source.ok("access allow migration read,describe-configs public");
+    let checks = target.ok(format!("migrate --dry-run {from}"));
+    assert!(
+        checks.contains("copy them with `caudal migrate acls`") && checks.contains("were not checked"),
+        "{checks}"
+    );
     target.ok("user create local --no-password");
     let preview = migrate("--dry-run");
     assert!(preview.stderr.contains(r#"existing users who gain permissions: ["local"]"#), "{preview:?}");

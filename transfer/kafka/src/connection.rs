@@ -29,6 +29,7 @@ const VERSIONS: &[(Api, i16, i16)] = &[
     (Api::ListGroups, 0, 5),
     (Api::SaslHandshake, 1, 1),
     (Api::DescribeConfigs, 1, 4),
+    (Api::ApiVersions, 0, 0),
     (Api::DescribeAcls, 1, 3),
     (Api::SaslAuthenticate, 0, 1),
     (Api::ConsumerGroupDescribe, 0, 0),

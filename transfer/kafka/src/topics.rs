@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_kafka::messages::describe_configs;
+use caudal_kafka::Api;
+use caudal_kafka::messages::{api_versions, describe_configs};
 use uuid::Uuid;
 
 use crate::client::{Client, is_retriable, retry};
@@ -12,8 +13,14 @@ use crate::limits::NAMES_PER_REQUEST;
 /// `resource_type` of a topic.
 const TOPIC_RESOURCE: i8 = 2;
 
+/// `resource_type` of a broker.
+const BROKER_RESOURCE: i8 = 4;
+
 /// `config_source` of a value that is set on the topic.
 const TOPIC_SOURCE: i8 = 1;
+
+/// `config_source` of a value that is not set anywhere.
+const DEFAULT_SOURCE: i8 = 5;
 
 /// The source cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +95,39 @@ impl Client {
             all.extend(names.iter().map(|name| configs(name, results.get(name.as_str()).copied())));
         }
         Ok(all)
+    }
+
+    /// Reads the settings of one broker. Kafka hides secrets and the settings of plugins, whose value is then `(hidden)`.
+    ///
+    /// # Errors
+    /// The broker does not respond, or the user may not describe the cluster's configuration.
+    pub async fn broker_configs(&self) -> Result<Vec<Config>, Error> {
+        let routes = self.routes().await?;
+        let omitted = || Error::Omitted { subject: "the list of brokers".to_owned() };
+        let (id, address) = routes.brokers.first_key_value().ok_or_else(omitted)?;
+        let resource = describe_configs::Resource {
+            resource_type: BROKER_RESOURCE,
+            resource_name: id.to_string().into(),
+            configuration_keys: None,
+        };
+        let request = describe_configs::Request { resources: vec![resource], ..Default::default() };
+        let mut response = self.call(address, &request).await?;
+        for config in response.results.iter_mut().flat_map(|result| &mut result.configs) {
+            if config.config_source != DEFAULT_SOURCE {
+                config.value.get_or_insert_with(|| "(hidden)".into());
+            }
+        }
+        configs(&format!("broker {id}"), response.results.first())
+    }
+
+    /// Whether the source accepts protocol versions that Kafka 4 has removed.
+    ///
+    /// # Errors
+    /// No broker responds.
+    pub async fn accepts_removed_versions(&self) -> Result<bool, Error> {
+        let (_, response) = self.call_any(&api_versions::Request::default()).await?;
+        // Kafka 4 still announces version 0 of Produce, for the sake of librdkafka.
+        Ok(response.api_keys.iter().any(|range| range.api_key == Api::Fetch as i16 && range.min_version < 4))
     }
 }
 

@@ -73,20 +73,30 @@ impl AclPlan {
         parse_subject: fn(&str) -> Option<Name>,
     ) -> Result<AclPlan, Error> {
         let security = properties.map(Security::from_file).transpose()?.unwrap_or_default();
-        let acls =
-            kafka::Client::connect(source, security).await?.acls().await?.ok_or(Error::NoAuthorizer)?;
+        let source = kafka::Client::connect(source, security).await?;
+        let acls = source.acls().await?.ok_or(Error::NoAuthorizer)?;
+        let has_rules = source.broker_configs().await.map(|configs| {
+            configs.iter().any(|it| it.name.ends_with("ssl.principal.mapping.rules") && it.value != "DEFAULT")
+        });
+        // With mapping rules, a principal is their result. A mapped subject would override the same rules in Caudal.
+        let parse_subject = if has_rules == Ok(true) { |_: &str| None } else { parse_subject };
         let (users, rules) = access::read(target).await?;
         let existing = |user: User| Existing {
             name: user.name,
             is_admin: user.admin,
             subjects: user.certificate_subjects,
         };
-        Ok(AclPlan::new(
-            &acls,
-            &users.into_iter().map(existing).collect::<Vec<_>>(),
-            &rules.into_iter().collect(),
-            parse_subject,
-        ))
+        let users: Vec<_> = users.into_iter().map(existing).collect();
+        let mut plan = AclPlan::new(&acls, &users, &rules.into_iter().collect(), parse_subject);
+        plan.warnings.extend(match has_rules {
+            Ok(true) => Some(
+                "the source has ssl.principal.mapping.rules, so no subjects are mapped: set tls.user_rules"
+                    .to_owned(),
+            ),
+            _ if plan.new_subjects.is_empty() => None,
+            _ => Some("the mapped certificate subjects have priority over tls.user_rules".to_owned()),
+        });
+        Ok(plan)
     }
 
     fn new<Name: Ord>(

@@ -29,6 +29,8 @@ pub struct DryRun {
     pub schemas: usize,
     /// Why other queues cannot be copied.
     pub queue_errors: Vec<Error>,
+    /// What can stop the source's clients from working with Caudal.
+    pub warnings: Vec<String>,
 }
 
 /// What would happen to a topic.
@@ -93,17 +95,26 @@ impl Migration {
         }
         let unlimited =
             |topic: &str, _| topics.get(topic).filter(|topic| topic.error.is_none()).map(|_| i64::MAX);
-        let groups =
-            self.with_offsets(self.source.groups_with_last_commits().await?).into_iter().map(|group| {
-                let commits = capped(&group, unlimited);
-                let offsets = commits.as_ref().map_or(0, BTreeMap::len);
-                GroupReport { name: group.id, offsets, is_active: group.is_active, error: commits.err() }
-            });
+        let groups = self.source.groups_with_last_commits().await?;
+        let warnings = self.obstacles(&groups).await;
+        let groups = self.with_offsets(groups).into_iter().map(|group| {
+            let commits = capped(&group, unlimited);
+            let offsets = commits.as_ref().map_or(0, BTreeMap::len);
+            GroupReport { name: group.id, offsets, is_active: group.is_active, error: commits.err() }
+        });
         let groups = groups.filter(|group| group.offsets > 0 || group.error.is_some()).collect();
         let (queues, queue_errors) = queues::preview(self, |topic| unlimited(topic, 0).is_some()).await?;
         let users = UserCopy::preview(self, &self.importing(&targets)).await?;
         let schemas = self.check_schemas().await?;
-        Ok(DryRun { schemas, topics: topics.into_values().collect(), groups, users, queues, queue_errors })
+        Ok(DryRun {
+            schemas,
+            topics: topics.into_values().collect(),
+            groups,
+            users,
+            queues,
+            queue_errors,
+            warnings,
+        })
     }
 
     /// Checks that the target accepts the topic, and that the source's oldest batches can be read.

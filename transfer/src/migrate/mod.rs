@@ -18,6 +18,7 @@ mod groups;
 mod inherited;
 mod kinesis;
 mod limits;
+mod obstacles;
 mod once;
 mod origin;
 mod partition;
