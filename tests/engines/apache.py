@@ -51,13 +51,13 @@ def jaas(module, options):
 
 
 class Apache:
-    """`jars` is "kafka" for the current release, with SCRAM and mTLS, or "kafka2" for 2.1, with ZooKeeper and PLAIN."""
+    """`jars` is "kafka" for the current release, with SCRAM and mTLS, and a listener with mTLS alone, or "kafka2" for 2.1, with ZooKeeper and PLAIN."""
 
     crash_signal = signal.SIGKILL
 
     def __init__(self, programs, jars, defaults):
         self.programs, self.java = programs, ["java", "-cp", f"{programs.jars / jars}/*"]
-        self.port, self.secured_port, self.control_port = free_ports(3)
+        self.port, self.secured_port, self.control_port, self.mtls_port = free_ports(4)
         self.bootstrap, self.secured = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.secured_port}"
         listeners = f"PLAINTEXT://{self.bootstrap},SECURED://{self.secured}"
         settings = SINGLE_BROKER | defaults | {"listeners": listeners, "advertised.listeners": listeners}
@@ -71,15 +71,16 @@ class Apache:
         (broker, broker_keys), (client, client_keys) = (self_signed(self.programs.directory, name) for name in ("broker", "client"))
         controller = f"127.0.0.1:{self.control_port}"
         for key in ("listeners", "advertised.listeners"):
-            settings[key] += f",CONTROLLER://{controller}"
+            settings[key] += f",MTLS://127.0.0.1:{self.mtls_port},CONTROLLER://{controller}"
         settings |= stores(client, broker_keys) | {
             "process.roles": "broker,controller",
             "node.id": 1,
             "controller.listener.names": "CONTROLLER",
             "controller.quorum.bootstrap.servers": controller,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURED:SASL_SSL",
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURED:SASL_SSL,MTLS:SSL",
             "sasl.enabled.mechanisms": "SCRAM-SHA-512",
             "listener.name.secured.ssl.client.auth": "required",
+            "listener.name.mtls.ssl.client.auth": "required",
             "listener.name.secured.scram-sha-512.sasl.jaas.config": jaas("scram.ScramLoginModule", ""),
         }
         user = f"SCRAM-SHA-512=[name={USER},password={PASSWORD}]"

@@ -18,14 +18,14 @@ scenario() { python3 -m tests.engines.main "$1" "$CAUDAL_BIN" "$kept" "$scratch/
 # `with_both` also passes the address of a single Caudal broker; the scenario starts its own three.
 mirror_from() { scenario mirror "$1"; }
 
-migration_from() {
+with_librdkafka() {
     python3 -m venv "$scratch/venv"
     "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check confluent-kafka==2.16.2
-    PATH=$scratch/venv/bin:$PATH scenario migration "$1"
+    PATH=$scratch/venv/bin:$PATH scenario "$@"
 }
 
 all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry
-    migration migration-kafka2)
+    migration migration-kafka2 migration-acls)
 if [ $# -eq 0 ]; then set -- "${all[@]}"; fi
 for name in "$@"; do
     [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown scenario \"$name\"; choose from: ${all[*]}" >&2; exit 2; }
@@ -38,8 +38,9 @@ for name in "$@"; do
     connect*) fetch debezium; scenario "${name//-/_}" ;;
     flink5-pooling) scenario flink flink5 POOLING ;;
     flink*) scenario flink "$name" INCREMENTING ;;
-    migration) migration_from kafka ;;
-    migration-kafka2) fetch kafka2; migration_from kafka2 ;;
+    migration) with_librdkafka migration kafka ;;
+    migration-kafka2) fetch kafka2; with_librdkafka migration kafka2 ;;
+    migration-acls) with_librdkafka acls ;;
     mirror) fetch_kafka; with_both 3 mirror_from ;;
     *) scenario "${name//-/_}" ;;
     esac
