@@ -3,8 +3,11 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.FileReader;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.Properties;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
+import org.apache.flink.api.common.functions.RichMapFunction;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.api.common.typeinfo.Types;
@@ -15,7 +18,11 @@ import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.runtime.state.FunctionInitializationContext;
+import org.apache.flink.runtime.state.FunctionSnapshotContext;
+import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.streaming.api.operators.StreamingRuntimeContext;
 
 public class FlinkTotals {
     static class Field implements SerializationSchema<Tuple2<String, Long>> {
@@ -28,6 +35,35 @@ public class FlinkTotals {
         @Override
         public byte[] serialize(Tuple2<String, Long> total) {
             return total.getField(index).toString().getBytes(UTF_8);
+        }
+    }
+
+    /** If a file exists, this blocks the sink's task after its part of a checkpoint, so that it never commits that checkpoint. */
+    static class Hold extends RichMapFunction<Tuple2<String, Long>, Tuple2<String, Long>> implements CheckpointedFunction {
+        private final String file;
+
+        Hold(String file) {
+            this.file = file;
+        }
+
+        @Override
+        public Tuple2<String, Long> map(Tuple2<String, Long> total) {
+            return total;
+        }
+
+        @Override
+        public void initializeState(FunctionInitializationContext context) {}
+
+        @Override
+        public void snapshotState(FunctionSnapshotContext context) {
+            Path held = Path.of(file + "-" + context.getCheckpointId());
+            if (Files.exists(Path.of(file))) {
+                // Timers run on the task's thread, which also handles the completion of a checkpoint.
+                ((StreamingRuntimeContext) getRuntimeContext()).getProcessingTimeService().registerTimer(0, time -> {
+                    Files.writeString(held, "");
+                    Thread.sleep(Long.MAX_VALUE);
+                });
+            }
         }
     }
 
@@ -60,6 +96,7 @@ public class FlinkTotals {
                 .returns(Types.TUPLE(Types.STRING, Types.LONG))
                 .keyBy(sale -> sale.f0, Types.STRING)
                 .sum(1)
+                .map(new Hold(settings.getProperty("hold.file")))
                 .sinkTo(totals);
         job.execute("totals");
     }

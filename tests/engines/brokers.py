@@ -60,21 +60,25 @@ class Brokers(Cluster):
         say(f"broker {leader.node} is in sync again")
         self.wait_for_records(topic, count)
 
-    def kill_in_transaction(self, program, topic):
-        """Kills a program while `topic` has records of an open transaction."""
+    def kill_when(self, program, what, condition):
+        """Pauses a program again and again until `condition` holds, and then kills it."""
 
-        def paused_in_transaction():
+        def is_paused():
             program.process.send_signal(signal.SIGSTOP)
             # Time for a commit that is on its way.
             time.sleep(1)
-            if self.topics.ends(topic, "read_uncommitted") != self.topics.ends(topic):
+            if condition():
                 return True
             program.process.send_signal(signal.SIGCONT)
             return False
 
-        wait_until(f"{program.name} is paused in a transaction", paused_in_transaction)
+        wait_until(f"{program.name} is paused while {what}", is_paused)
         program.stop(signal.SIGKILL)
         say(f"killed {program.name}")
+
+    def kill_in_transaction(self, program, topic):
+        """Kills a program while `topic` has records of an open transaction."""
+        self.kill_when(program, "a transaction is open", lambda: self.topics.ends(topic, "read_uncommitted") != self.topics.ends(topic))
 
     def check_aborted(self, topic):
         aborted = len(self.topics.read(topic, "read_uncommitted")) - len(self.topics.read(topic))

@@ -1,4 +1,4 @@
-"""A Samza job creates its changelog and checkpoint topics, loses its state directory, and restores it from the cleaned topics."""
+"""A Samza job is killed under load. Later it loses its state directory, and restores it from the cleaned topics."""
 
 import json
 import shutil
@@ -50,12 +50,22 @@ def checkpointed(topics):
     return {int(entry["partition"]): int(entry["offset"]) + 1 for entry in entries if entry["stream"] == "sales"}
 
 
+def kill_after_checkpoint(brokers, job):
+    """Kills the job while it has written totals that its last checkpoint does not cover."""
+
+    def is_ahead():
+        return len(brokers.topics.read("by-shop")) > sum(checkpointed(brokers.topics).values()) > 0
+
+    brokers.kill_when(job, "it is ahead of its checkpoint", is_ahead)
+
+
 def finish(brokers, job, load, sales):
     load.finish()
     # Samza restores a store as of its last checkpoint. With min.compaction.lag.ms=0, only the latest state can be restored.
     wait_until("the checkpoints cover all sales", lambda: checkpointed(brokers.topics), brokers.topics.ends("sales"))
     job.stop(signal.SIGKILL)
     sales.wait_for_totals(brokers.topics, "by-shop", sales.by_shop)
+    brokers.alter(CHANGELOG, EAGER)
     brokers.wait_until_cleaned(CHANGELOG, sales.count)
     sales.wait_for_totals(brokers.topics, CHANGELOG, sales.by_shop)
 
@@ -69,10 +79,13 @@ def run(brokers, programs):
     for topic in (CHANGELOG, CHECKPOINTS):
         brokers.wait_for_topic(topic, "compact")
     check("the changelog has Samza's compaction lag", brokers.config(CHANGELOG)["min.compaction.lag.ms"], str(4 * 3_600_000))
-    brokers.alter(CHANGELOG, EAGER)
     load = Load(programs, brokers.topics.producer("sales"), sales)
     brokers.kill_leader(CHANGELOG)
+    kill_after_checkpoint(brokers, job)
+    job = programs.java("samza", JOB, settings)
     finish(brokers, job, load, sales)
+    repeated = len(brokers.topics.read("by-shop")) - sales.count
+    check(f"the job processed {repeated} sales again, and counted them once", repeated > 0)
     brokers.clean(CHECKPOINTS)
 
     # New sales add to the old keys, so the totals are right only if the store and the checkpoints are restored.
@@ -82,4 +95,4 @@ def run(brokers, programs):
     brokers.wait_for_records(CHANGELOG, 3000)
     finish(brokers, job, load, sales)
     # Sums alone would also be right if the job had started again from the first sale.
-    check("the job wrote one total for each sale", len(brokers.topics.read("by-shop")), sales.count)
+    check("the job wrote one total for each sale", len(brokers.topics.read("by-shop")), sales.count + repeated)
