@@ -125,7 +125,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Queue(args) => block_on(interruptible(queue::run(&context, args))),
         Command::Schema(args) => block_on(interruptible(schema::run(&context, args))),
         Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),
-        Command::Migrate(args) => block_on(interruptible(migrate::run(&context, args))),
+        Command::Migrate(args) => block_on(signals::resumable(&context, migrate::run(&context, args))),
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),
         Command::User(args) => block_on(interruptible(user::run(&context, args))),
         Command::Access(args) => block_on(interruptible(access::run(&context, args))),
@@ -148,6 +148,8 @@ fn block_on(work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failu
 
 async fn interruptible(work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     tokio::select! {
+        // The work may handle the same signal, and report how to resume.
+        biased;
         outcome = work => outcome,
         _ = tokio::signal::ctrl_c() => Err(Failure::interrupted()),
     }

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::clock;
-use crate::failure::Failure;
+use crate::context::Context;
+use crate::failure::{Code, Failure};
 
 /// Signals within this time after the first one count as the same: `timeout` sends its signal twice; and Ctrl-C reaches both a
 /// program and its parent, which may pass it on.
@@ -62,6 +63,29 @@ impl EndSignals {
             }
         }
     }
+}
+
+/// Does the work until it is finished or a signal arrives, so that the command can clean up before it exits.
+pub(crate) async fn unless_signal<T>(
+    signals: &mut EndSignals,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        outcome = work => outcome,
+        () = signals.next() => Err(Failure::interrupted()),
+    }
+}
+
+/// Runs a command that continues where it stopped if it is run again, and says so after a signal.
+pub(crate) async fn resumable(
+    context: &Context,
+    work: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let outcome = unless_signal(&mut EndSignals::listen()?, work).await;
+    if outcome.as_ref().is_err_and(|failure| failure.code() == Code::Interrupted) {
+        context.note("interrupted; run the command again to resume");
+    }
+    outcome
 }
 
 async fn heard(signal: &mut Option<Signal>) {

@@ -17,6 +17,7 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::{Code, Failure, code_of};
 use crate::glob;
+use crate::signals::resumable;
 
 const EXAMPLES: &str = "Examples:
   caudal backup create /backups/prod
@@ -46,10 +47,10 @@ enum Command {
 /// Runs one of the commands.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     match args.command {
-        Command::Create(args) => create::run(context, args).await,
+        Command::Create(args) => resumable(context, create::run(context, args)).await,
         Command::List(args) => list::run(context, &args),
         Command::Verify(args) => verify::run(context, args).await,
-        Command::Restore(args) => restore::run(context, args).await,
+        Command::Restore(args) => resumable(context, restore::run(context, args)).await,
         Command::Prune(args) => prune::run(context, &args),
     }
 }

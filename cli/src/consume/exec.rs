@@ -7,7 +7,6 @@ use caudal_client::{Admin, QueueMessage, QueueReceiver};
 
 use super::Args;
 use super::decode::{Decoded, position};
-use super::member::unless_signal;
 use super::output::Output;
 use super::queue::{reach_ends, stop_at};
 use super::reader;
@@ -15,7 +14,7 @@ use super::script::{Script, syntax_error};
 use crate::context::{Context, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure, one_line};
-use crate::signals::EndSignals;
+use crate::signals::{EndSignals, unless_signal};
 
 /// The exit code that rejects a record: `EX_DATAERR` of `sysexits.h`.
 const REJECT: i32 = 65;

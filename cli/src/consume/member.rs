@@ -16,7 +16,7 @@ use super::{Args, reader};
 use crate::clock;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::signals::EndSignals;
+use crate::signals::{EndSignals, unless_signal};
 use crate::values::{Begin, OffsetRange};
 
 /// How often a command that stops at the ends checks whether they are reached, even while more records arrive.
@@ -31,17 +31,6 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// How many times in a row they are requested while all brokers are up. A broker may only just have returned, and if a replica
 /// did not respond, the others are asked again only every ten seconds.
 const ASKED_TIMES: u32 = 30;
-
-/// Does the work until it is finished or a signal arrives. So the command can leave its group before it ends.
-pub(super) async fn unless_signal<T>(
-    signals: &mut EndSignals,
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    tokio::select! {
-        outcome = work => outcome,
-        () = signals.next() => Err(Failure::interrupted()),
-    }
-}
 
 /// Prints the records that the group assigns to this member, until a signal stops it.
 pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Output) -> Result<(), Failure> {

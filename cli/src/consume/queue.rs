@@ -7,12 +7,11 @@ use caudal_client::ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
 use caudal_client::{Admin, QueueMessage, QueueReceiver};
 
 use super::decode::position;
-use super::member::unless_signal;
 use super::output::Output;
 use super::{Args, exec, reader};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::signals::EndSignals;
+use crate::signals::{EndSignals, unless_signal};
 
 /// How often `--exit-at-end` checks the progress of the queue.
 const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);

@@ -155,13 +155,7 @@ async fn check<T: Send + 'static>(
 ) -> Result<T, Failure> {
     let checked = Arc::new(AtomicU64::new(0));
     let _progress = Progress::start(context, "checking", checked.clone());
-    let outcome = tokio::select! {
-        outcome = tokio::task::spawn_blocking(move || work(&checked)) => outcome,
-        _ = tokio::signal::ctrl_c() => {
-            context.note("interrupted; nothing was produced");
-            return Err(Failure::interrupted());
-        }
-    };
+    let outcome = tokio::task::spawn_blocking(move || work(&checked)).await;
     let outcome = outcome.map_err(|error| Failure::io("cannot read the input", error.into()))?;
     outcome.map_err(|error| Failure::refused(format!("{error}; nothing was produced")))
 }

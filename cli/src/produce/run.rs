@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use caudal_client::{Acks, Producer};
+use caudal_client::{Acks, Client, Producer};
 use serde::Serialize;
 
 use super::Args;
@@ -19,6 +19,7 @@ use crate::context::{Context, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure};
 use crate::format::InputError;
+use crate::signals::EndSignals;
 use crate::values::show_size;
 
 /// The values for all records.
@@ -38,7 +39,7 @@ enum Ended {
     Misread(InputError),
     /// An error occurred that would also affect all further records.
     Failed,
-    /// The user interrupted the command.
+    /// A signal arrived.
     Interrupted,
 }
 
@@ -69,14 +70,40 @@ fn validate(context: &Context, args: &Args) -> Result<(), Failure> {
     args.export.validate()
 }
 
-/// Runs the command. It handles SIGINT itself, so that it can report how far it got.
+/// Runs the command. It handles signals itself, so that it can report how far it got.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     validate(context, &args)?;
-    let encoder = Encoder::load(context, &args).await?.map(Arc::new);
+    let mut signals = EndSignals::listen()?;
+    let opened = tokio::select! {
+        opened = open(context, &args) => opened?,
+        () = signals.next() => return Err(nothing_produced(context)),
+    };
+    match opened {
+        Some(opened) => stream(context, args, opened, &mut signals).await,
+        None => Ok(()),
+    }
+}
+
+fn nothing_produced(context: &Context) -> Failure {
+    context.note("interrupted; nothing was produced");
+    Failure::interrupted()
+}
+
+/// What is ready before the first record is sent.
+struct Opened {
+    client: Client,
+    groups: input::Receiver,
+    /// The value of `--skip-records`, if the input is an export.
+    skipped: Option<u64>,
+}
+
+/// Connects, and checks the input. Returns `None` after a dry run.
+async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure> {
+    let encoder = Encoder::load(context, args).await?.map(Arc::new);
     if args.export.dry_run
         && let Some(export) = args.export.open(context, encoder.clone()).await?
     {
-        return export.preview(context).await;
+        return export.preview(context).await.map(|()| None);
     }
     let client = context.connect().await?;
     if !args.format.has_topic {
@@ -84,6 +111,27 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         let partitions = client.admin().partitions(&args.topic).await;
         partitions.map_err(|error| Failure::or_create(error, &args.topic))?;
     }
+    // Encoding removes the byte order marks and line ends that the warnings are about.
+    let said =
+        Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
+    let (skipped, mut groups) = match args.export.open(context, encoder.clone()).await? {
+        Some(export) => (Some(export.skipped), input::read_export(export)?),
+        None => (None, input::read(io::stdin(), args.format.clone(), move |warning| said.note(warning))?),
+    };
+    if let Some(encoder) = encoder {
+        groups = input::encode(groups, encoder)?;
+    }
+    Ok(Some(Opened { client, groups, skipped }))
+}
+
+/// Produces records that become visible as they are acknowledged.
+async fn stream(
+    context: &Context,
+    args: Args,
+    opened: Opened,
+    signals: &mut EndSignals,
+) -> Result<(), Failure> {
+    let Opened { client, mut groups, skipped } = opened;
     let producer = client
         .producer()
         .acks(args.acks)
@@ -98,16 +146,6 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         headers: args.headers.into_iter().map(|pair| (pair.key, pair.value.into_bytes())).collect(),
         tombstone: args.tombstone,
     };
-    // Encoding removes the byte order marks and line ends that the warnings are about.
-    let said =
-        Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
-    let (skipped, mut groups) = match args.export.open(context, encoder.clone()).await? {
-        Some(export) => (Some(export.skipped), input::read_export(export)?),
-        None => (None, input::read(io::stdin(), args.format, move |warning| said.note(warning))?),
-    };
-    if let Some(encoder) = encoder {
-        groups = input::encode(groups, encoder)?;
-    }
     let (is_export, acknowledged) = (skipped.is_some(), Arc::new(AtomicU64::new(0)));
     let progress = (is_export && args.print.is_none())
         .then(|| Progress::start(context, "producing", acknowledged.clone()));
@@ -115,14 +153,14 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let began = clock::now();
     let ended = tokio::select! {
         ended = pump(&mut groups, &mut flight, &producer, is_export, &acknowledged) => ended?,
-        _ = tokio::signal::ctrl_c() => Ended::Interrupted,
+        () = signals.next() => Ended::Interrupted,
     };
     drop(progress);
     if is_export && matches!(ended, Ended::Interrupted) {
-        context.note("waiting for the records in flight; press Ctrl-C again to exit at once");
+        context.note("waiting for the records in flight; a second signal exits at once");
         tokio::select! {
             drained = drain(&mut flight, &producer) => drained?,
-            _ = tokio::signal::ctrl_c() => {}
+            () = signals.next() => {}
         }
     }
     let is_complete = matches!(ended, Ended::AtEnd) && flight.ledger.code().is_none();

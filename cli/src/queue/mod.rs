@@ -17,6 +17,7 @@ use clap::Subcommand;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::signals::resumable;
 
 const EXAMPLES: &str = "Examples:
   caudal queue create jobs --topic tasks
@@ -55,7 +56,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Command::Alter(args) => alter::run(context, args).await,
         Command::Seek(args) => seek::run(context, args).await,
         Command::DeadLetters(args) => dead_letters::run(context, args).await,
-        Command::Redrive(args) => redrive::run(context, args).await,
+        Command::Redrive(args) => resumable(context, redrive::run(context, args)).await,
         Command::Delete(args) => delete::run(context, args).await,
     }
 }

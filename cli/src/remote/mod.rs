@@ -13,6 +13,7 @@ use clap::Subcommand;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::signals::resumable;
 
 const EXAMPLES: &str = "Examples:
   caudal remote list
@@ -38,7 +39,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     match args.command {
         Command::List(args) => list::run(context, args).await,
         Command::Verify(args) => verify::run(context, args).await,
-        Command::Recover(args) => recover::run(context, args).await,
+        Command::Recover(args) => resumable(context, recover::run(context, args)).await,
     }
 }
 

@@ -44,13 +44,17 @@ fn a_failed_export_continues_without_duplicates() {
 #[test]
 fn an_interrupted_export_says_where_to_continue() {
     let broker = Fixture::new().topic("t -p 1").broker();
-    let producer = broker.spawn(r"produce t --input json --print %v\n");
-    let mut stdin = producer.stdin();
-    stdin.write_all(b"{\n  \"a\": 1\n}\n").unwrap();
-    assert_eq!(producer.lines().next().unwrap(), r#"{"a":1}"#);
-    producer.signal(Signal::INT);
-    let output = producer.finish();
-    assert!(output.code == 130 && output.stderr.contains("again with --skip-records 1"), "{output:?}");
+    for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
+        // These tests themselves may run under `nohup`.
+        let producer =
+            broker.wrapped(["env", "--default-signal=HUP"]).spawn(r"produce t --input json --print %v\n");
+        let mut stdin = producer.stdin();
+        stdin.write_all(b"{\n  \"a\": 1\n}\n").unwrap();
+        assert_eq!(producer.lines().next().unwrap(), r#"{"a":1}"#);
+        producer.signal(signal);
+        let output = producer.finish();
+        assert!(output.code == 130 && output.stderr.contains("again with --skip-records 1"), "{output:?}");
+    }
 }
 
 #[test]

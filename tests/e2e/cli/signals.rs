@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use caudal_harness::broker_bin::serve;
-use caudal_harness::{Cli, Fixture, Signal};
+use caudal_harness::{Cli, Fixture, Signal, wait};
 
 use super::piped_to_head;
 
@@ -90,6 +90,28 @@ fn an_interrupted_writer_says_how_far_it_came() {
     writer.signal(Signal::INT);
     let output = writer.finish();
     assert!(output.code == 130 && output.stderr.contains("2 records"), "{output:?}");
+}
+
+#[test]
+fn a_command_that_can_resume_says_so_after_any_signal() {
+    let directory = tempfile::tempdir().unwrap();
+    for (command, signal) in [
+        ("backup create backups", Signal::TERM),
+        ("queue redrive jobs", Signal::INT),
+        ("remote recover --all", Signal::HUP),
+        ("migrate --from ADDRESS", Signal::TERM),
+    ] {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        silent.set_nonblocking(true).unwrap();
+        let address = silent.local_addr().unwrap().to_string();
+        let cli = Cli::offline().at(&address).in_directory(directory.path());
+        let process =
+            cli.wrapped(["env", "--default-signal=HUP"]).spawn(command.replace("ADDRESS", &address));
+        let _connection = wait::until("the command connects", || Ok(silent.accept()?));
+        process.signal(signal);
+        let output = process.finish();
+        assert!(output.code == 130 && output.stderr.contains("again to resume"), "{command}: {output:?}");
+    }
 }
 
 #[test]
