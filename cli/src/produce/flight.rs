@@ -5,11 +5,11 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::Poll;
 
-use caudal_client::{Delivery, ErrorKind, NewHeader, NewRecord, Producer, Reason, Receipt};
+use caudal_client::{Delivery, ErrorKind, Producer, Reason, Receipt};
 
+use super::defaults::{self, Defaults};
 use super::ledger::{Ledger, Lines};
 use super::resume::{Resume, Sequence};
-use super::run::Defaults;
 use crate::clock;
 use crate::context::{STDOUT_IS_TERMINAL, print_exact};
 use crate::failure::Failure;
@@ -75,26 +75,18 @@ impl Flight {
 
     /// Sends one record. If that fails, the ledger gets the error.
     pub(super) async fn send(&mut self, mut input: Input) {
-        self.complete(&mut input);
-        let headers: Vec<NewHeader<'_>> =
-            input.headers.iter().map(|(key, value)| NewHeader { key, value: Some(value) }).collect();
-        let topic = input.topic.as_deref().unwrap_or(&self.defaults.topic);
-        let record = NewRecord {
-            topic,
-            partition: input.partition,
-            key: input.key.as_deref(),
-            value: input.value.as_deref(),
-            headers: &headers,
-            timestamp_ms: input.timestamp,
-        };
+        self.defaults.complete(&mut input);
+        if self.printer.is_some() && input.timestamp.is_none() {
+            input.timestamp = Some(clock::wall_ms());
+        }
+        let (headers, bytes) = (defaults::headers(&input), defaults::size(&input));
+        let record = self.defaults.record(&input, &headers);
         let sent = self.producer.send(record).await;
-        let bytes =
-            (input.key.as_ref().map_or(0, Vec::len) + input.value.as_ref().map_or(0, Vec::len)) as u64;
         match sent {
             Ok(delivery) => self.enqueue(delivery, input, bytes),
             Err(error) => {
                 self.hopeless |= error.kind() != ErrorKind::Invalid;
-                let (topic, line) = (topic.to_owned(), input.line);
+                let (topic, line) = (record.topic.to_owned(), input.line);
                 let partition = input.partition;
                 let lines =
                     Lines { topic, partition, first: line, last: line, records: 1, bytes, invalid: None };
@@ -103,24 +95,6 @@ impl Flight {
             }
         }
         self.sequence.next += 1;
-    }
-
-    /// Adds the values that the command line gives for every record.
-    fn complete(&self, input: &mut Input) {
-        input.partition = input.partition.or(self.defaults.partition);
-        if input.key.is_none() {
-            input.key.clone_from(&self.defaults.key);
-        }
-        if self.defaults.tombstone && input.value.as_ref().is_some_and(Vec::is_empty) {
-            input.value = None;
-        }
-        if !self.defaults.headers.is_empty() {
-            let parsed = std::mem::take(&mut input.headers);
-            input.headers = self.defaults.headers.iter().cloned().chain(parsed).collect();
-        }
-        if self.printer.is_some() && input.timestamp.is_none() {
-            input.timestamp = Some(clock::wall_ms());
-        }
     }
 
     fn enqueue(&mut self, delivery: Delivery, input: Input, bytes: u64) {

@@ -1,7 +1,8 @@
 //! The thread that reads stdin and parses it.
 
 use std::cell::Cell;
-use std::io::{BufReader, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::thread;
 
@@ -76,7 +77,10 @@ fn spawn(read: impl FnOnce(&Groups) -> Result<(), InputError> + Send + 'static) 
     thread::Builder::new()
         .name("stdin".to_owned())
         .spawn(move || {
-            if let Err(error) = read(&groups) {
+            // A closed channel alone would look like the end of the input.
+            let outcome = panic::catch_unwind(AssertUnwindSafe(|| read(&groups)));
+            let panicked = |_| Err(io::Error::other("internal error: the reading thread panicked").into());
+            if let Err(error) = outcome.unwrap_or_else(panicked) {
                 drop(groups.blocking_send(Err(error)));
             }
         })

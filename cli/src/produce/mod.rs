@@ -3,6 +3,8 @@
 //! A thread reads and parses the input ([`input`]), the SDK sends the records, and the [`ledger`] knows which input lines wait
 //! for which batch.
 
+mod atomic;
+mod defaults;
 mod encode;
 mod export;
 mod flight;
@@ -31,6 +33,7 @@ const EXAMPLES: &str = r"Examples:
   caudal produce users -f '%k %v\n' --tombstone --print '%k %p@%o\n' < changes.txt
   caudal produce orders --input csv --dry-run < orders.csv
   caudal produce orders --input csv --key-column 'Order ID' --column Date=date:%d.%m.%Y < orders.csv
+  caudal produce orders --input csv --atomic < orders.csv
   caudal produce contacts --input json --key-column id < contacts.json
   caudal produce orders --encode < orders.jsonl
 
@@ -77,6 +80,8 @@ pub(crate) struct Args {
     print: Option<Printer>,
     #[command(flatten)]
     schemas: encode::EncodeArgs,
+    #[command(flatten)]
+    atomic: atomic::AtomicArgs,
     #[command(flatten)]
     export: export::ExportArgs,
 }

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use caudal_client::{Acks, Client, Producer};
 use serde::Serialize;
 
-use super::Args;
+use super::defaults::Defaults;
 use super::encode::Encoder;
 use super::flight::Flight;
-use super::input;
 use super::ledger::{FailedRange, Ledger};
 use super::resume::Resume;
+use super::{Args, atomic, input};
 use crate::bench::Progress;
 use crate::clock;
 use crate::context::{Context, tell};
@@ -21,15 +21,6 @@ use crate::failure::{Code, Failure};
 use crate::format::InputError;
 use crate::signals::EndSignals;
 use crate::values::show_size;
-
-/// The values for all records.
-pub(super) struct Defaults {
-    pub(super) topic: String,
-    pub(super) partition: Option<i32>,
-    pub(super) key: Option<Vec<u8>>,
-    pub(super) headers: Vec<(String, Vec<u8>)>,
-    pub(super) tombstone: bool,
-}
 
 /// Why the input ended.
 enum Ended {
@@ -76,17 +67,16 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
     let opened = tokio::select! {
         opened = open(context, &args) => opened?,
-        () = signals.next() => return Err(nothing_produced(context)),
+        () = signals.next() => {
+            context.note("interrupted; nothing was produced");
+            return Err(Failure::interrupted());
+        }
     };
     match opened {
+        Some(opened) if args.atomic.atomic => atomic::run(context, &args, opened.groups, &mut signals).await,
         Some(opened) => stream(context, args, opened, &mut signals).await,
         None => Ok(()),
     }
-}
-
-fn nothing_produced(context: &Context) -> Failure {
-    context.note("interrupted; nothing was produced");
-    Failure::interrupted()
 }
 
 /// What is ready before the first record is sent.
@@ -139,17 +129,10 @@ async fn stream(
         .delivery_timeout(args.delivery_timeout)
         .build()
         .await?;
-    let defaults = Defaults {
-        topic: args.topic,
-        partition: args.partition,
-        key: args.key.map(String::into_bytes),
-        headers: args.headers.into_iter().map(|pair| (pair.key, pair.value.into_bytes())).collect(),
-        tombstone: args.tombstone,
-    };
     let (is_export, acknowledged) = (skipped.is_some(), Arc::new(AtomicU64::new(0)));
     let progress = (is_export && args.print.is_none())
         .then(|| Progress::start(context, "producing", acknowledged.clone()));
-    let mut flight = Flight::new(producer.clone(), defaults, args.print);
+    let mut flight = Flight::new(producer.clone(), Defaults::new(&args), args.print);
     let began = clock::now();
     let ended = tokio::select! {
         ended = pump(&mut groups, &mut flight, &producer, is_export, &acknowledged) => ended?,

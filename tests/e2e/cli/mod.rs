@@ -1,5 +1,6 @@
 //! The command line as a process: its output and its exit codes, with a real broker.
 
+mod atomic;
 mod dev;
 mod exports;
 mod files;

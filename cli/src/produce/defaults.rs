@@ -1,0 +1,61 @@
+//! The values that the command line gives for all records.
+
+use caudal_client::{NewHeader, NewRecord};
+
+use super::Args;
+use crate::format::Input;
+
+pub(super) struct Defaults {
+    topic: String,
+    partition: Option<i32>,
+    key: Option<Vec<u8>>,
+    headers: Vec<(String, Vec<u8>)>,
+    tombstone: bool,
+}
+
+impl Defaults {
+    pub(super) fn new(args: &Args) -> Defaults {
+        Defaults {
+            topic: args.topic.clone(),
+            partition: args.partition,
+            key: args.key.clone().map(String::into_bytes),
+            headers: args.headers.iter().map(|pair| (pair.key.clone(), pair.value.clone().into())).collect(),
+            tombstone: args.tombstone,
+        }
+    }
+
+    pub(super) fn complete(&self, input: &mut Input) {
+        input.partition = input.partition.or(self.partition);
+        if input.key.is_none() {
+            input.key.clone_from(&self.key);
+        }
+        if self.tombstone && input.value.as_ref().is_some_and(Vec::is_empty) {
+            input.value = None;
+        }
+        if !self.headers.is_empty() {
+            let parsed = std::mem::take(&mut input.headers);
+            input.headers = self.headers.iter().cloned().chain(parsed).collect();
+        }
+    }
+
+    /// The SDK's view of a completed input.
+    pub(super) fn record<'a>(&'a self, input: &'a Input, headers: &'a [NewHeader<'a>]) -> NewRecord<'a> {
+        NewRecord {
+            topic: input.topic.as_deref().unwrap_or(&self.topic),
+            partition: input.partition,
+            key: input.key.as_deref(),
+            value: input.value.as_deref(),
+            headers,
+            timestamp_ms: input.timestamp,
+        }
+    }
+}
+
+pub(super) fn headers(input: &Input) -> Vec<NewHeader<'_>> {
+    input.headers.iter().map(|(key, value)| NewHeader { key, value: Some(value) }).collect()
+}
+
+/// The bytes of the key and the value.
+pub(super) fn size(input: &Input) -> u64 {
+    (input.key.as_ref().map_or(0, Vec::len) + input.value.as_ref().map_or(0, Vec::len)) as u64
+}
