@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::encoding::{self, Text};
 use crate::error::excerpt;
+use crate::keys::Keys;
 use crate::limits::{CHUNK_BYTES, EXCERPT_CHARS, RECORD_BYTES_MAX};
 use crate::source::Source;
 use crate::{Error, Options, Problem, Reader, Record, Summary};
@@ -35,13 +36,18 @@ pub(crate) fn open(
     summary.encoding = encoding.name();
     let mut documents = Documents::new(Text::new(source.clone(), encoding), options);
     let (mut group, mut count, mut has_list) = (Vec::new(), 0, false);
+    let mut keys = Keys::default();
     while documents.read(&mut group)? {
         for record in group.drain(..) {
+            if let Some(key) = &record.key {
+                keys.add(key, record.line);
+            }
             count += 1;
             has_list = count == 1 && record.value.windows(4).any(|bytes| bytes == br#"":[{"#);
         }
         checked.store(count, Ordering::Relaxed);
     }
+    summary.warnings.extend(keys.warning());
     if has_list {
         let warning =
             "the input is a single record; to produce a list inside it, pipe it through `jq .FIELD`";

@@ -7,6 +7,7 @@
 mod encoding;
 mod error;
 mod json;
+mod keys;
 mod limits;
 mod options;
 mod source;

@@ -20,3 +20,9 @@ pub(crate) const EXCERPT_CHARS: usize = 60;
 
 /// How many skipped lines a warning lists; the rest are counted.
 pub(crate) const LISTED_LINES_MAX: usize = 20;
+
+/// How many keys are compared in memory, at 16 bytes each. Further ones take as much in a temporary file.
+pub(crate) const KEYS_IN_MEMORY: usize = 1 << 20;
+
+/// The buffers for reading that file, together.
+pub(crate) const KEY_MERGE_BYTES: usize = 1024 * 1024;

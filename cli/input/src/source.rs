@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
@@ -31,7 +32,11 @@ impl Source {
         }
         let mut copy = tempfile::tempfile().map_err(Error::Spool)?;
         let end = io::copy(&mut input, &mut copy).map_err(Error::Spool)?;
-        Ok(Source { file: Arc::new(copy), position: 0, end })
+        Ok(Source::range(Arc::new(copy), 0..end))
+    }
+
+    pub(crate) fn range(file: Arc<File>, bytes: Range<u64>) -> Source {
+        Source { file, position: bytes.start, end: bytes.end }
     }
 }
 

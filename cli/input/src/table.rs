@@ -18,6 +18,7 @@ use self::column::{Column, Marks};
 use self::rows::Row;
 use self::value::Type;
 use crate::encoding::{self, Text};
+use crate::keys::Keys;
 use crate::limits::CHUNK_BYTES;
 use crate::source::Source;
 use crate::{Error, Mark, Options, Problem, Reader, Record, Summary, Totals};
@@ -130,7 +131,7 @@ fn check(
     checked: &AtomicU64,
     warnings: &mut Vec<String>,
 ) -> Result<u64, Error> {
-    let (mut previous_key, mut repeated_at) = (String::new(), None);
+    let mut keys = Keys::default();
     let (mut row, mut next, mut count) = (Row::default(), Row::default(), 0);
     let mut has_next = body.read(&mut next)?;
     while has_next {
@@ -156,20 +157,13 @@ fn check(
                 return Err(Problem::EmptyKey(column.name.clone()).at(row.line));
             }
         }
-        if let Some(index) = key.filter(|_| repeated_at.is_none()) {
-            let text = value::without_formula(row.trimmed(index));
-            repeated_at = (previous_key == text).then_some(row.line);
-            text.clone_into(&mut previous_key);
+        if let Some(index) = key {
+            keys.add(value::without_formula(row.trimmed(index)).as_bytes(), row.line);
         }
         count += 1;
         checked.store(count, Ordering::Relaxed);
     }
-    if let Some(line) = repeated_at {
-        warnings.push(format!(
-            "line {line} repeats the key of the previous row; an upsert table or a compacted topic keeps only the last \
-             row of each key, so choose a unique --key-column for those"
-        ));
-    }
+    warnings.extend(keys.warning());
     Ok(count)
 }
 

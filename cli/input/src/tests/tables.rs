@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use super::{csv, file, options};
+use super::{csv, file, json, options};
 use crate::limits::{CHUNK_BYTES, COLUMNS_MAX, RECORD_BYTES_MAX};
 use crate::{Error, open_csv};
 
@@ -185,10 +185,12 @@ fn dates_are_converted_only_with_a_format() {
 }
 
 #[test]
-fn adjacent_rows_with_the_same_key_cause_one_warning() {
-    let input = "order,item\nA,pen\nB,ink\nB,pad\nC,cap\nC,nib";
+fn a_repeated_key_causes_one_warning_wherever_it_is() {
+    let documents = json("{\"id\":1}\n{\"id\":2}\n{\"id\":1}", "--key-column id").unwrap();
+    assert!(documents.warnings.starts_with("line 3 repeats the key of line 1;"), "{documents:?}");
+    let input = "order,item\nA,pen\nB,ink\nC,pad\nB,cap\nA,nib";
     let output = csv(input, "--key-column order").unwrap();
-    assert!(output.warnings.starts_with("line 4 repeats the key"), "{output:?}");
+    assert!(output.warnings.starts_with("line 5 repeats the key of line 3;"), "{output:?}");
     assert_eq!((output.warnings.lines().count(), output.records.len()), (1, 5));
     assert_eq!(csv(input, "--key-column item").unwrap().warnings, "");
 }
