@@ -21,7 +21,7 @@ use crate::encoding::{self, Text};
 use crate::keys::Keys;
 use crate::limits::CHUNK_BYTES;
 use crate::source::Source;
-use crate::{Error, Mark, Options, Problem, Reader, Record, Summary, Totals};
+use crate::{Error, Options, Problem, Reader, Record, Summary, Totals};
 
 pub(crate) fn open(
     input: File,
@@ -43,8 +43,7 @@ pub(crate) fn open(
     warnings.extend(body.rules.warning("nothing but dashes"));
     warnings.extend(body.totals.warning("a total or a footer; --totals keep overrides this"));
 
-    let used = [Mark::Point, Mark::Comma].map(|mark| columns.iter().any(|column| column.uses(mark)));
-    let marks = Marks { given: options.decimal, used, is_comma_delimited: layout.delimiter == b',' };
+    let marks = Marks::new(&columns, options.decimal, layout.delimiter);
     let mut summary = Summary {
         encoding: encoding.name(),
         delimiter: Some(layout.delimiter.into()),

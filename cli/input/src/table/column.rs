@@ -60,10 +60,32 @@ impl Seen {
 
 /// What is known about the decimal mark outside a column.
 pub(super) struct Marks {
-    pub(super) given: Option<Mark>,
+    given: Option<Mark>,
     /// Whether any column has a decimal point, and whether any has a decimal comma.
-    pub(super) used: [bool; 2],
-    pub(super) is_comma_delimited: bool,
+    used: [bool; 2],
+    /// The same for values that can only be amounts.
+    proven: [bool; 2],
+    delimiter: u8,
+}
+
+impl Marks {
+    pub(super) fn new(columns: &[Column], given: Option<Mark>, delimiter: u8) -> Marks {
+        let users = |mark| columns.iter().filter(move |column| column.uses(mark));
+        let marks = [Mark::Point, Mark::Comma];
+        let proven = marks.map(|mark| users(mark).any(|column| column.proves_mark));
+        Marks { given, used: marks.map(|mark| users(mark).next().is_some()), proven, delimiter }
+    }
+
+    /// The mark of the other columns. Unless they prove it, the delimiter must support it, and `8,10` never makes `1,200` a fraction.
+    fn borrowed(&self, has_fraction: [bool; 2]) -> Option<Mark> {
+        match self.used {
+            [true, false] if self.proven[0] || self.delimiter != b';' => Some(Mark::Point),
+            [false, true] if self.proven[1] || (self.delimiter != b',' && !has_fraction[1]) => {
+                Some(Mark::Comma)
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The evidence for a column's type. Arrays are indexed by [`Mark`].
@@ -82,6 +104,8 @@ pub(super) struct Column {
     texts: Seen,
     /// Numbers that are valid with only one of the marks.
     requires: [Seen; 2],
+    /// Whether one of those can only be an amount.
+    proves_mark: bool,
     /// Numbers whose value depends on the mark.
     ambiguous: Seen,
     has_fraction: [bool; 2],
@@ -138,6 +162,8 @@ impl Column {
             [Some(_), None] => self.requires[Mark::Point as usize].add(line, text),
             [None, _] => self.requires[Mark::Comma as usize].add(line, text),
         }
+        self.proves_mark =
+            self.proves_mark || (readings.iter().any(Option::is_none) && !number.could_be_list());
         for (mark, reading) in readings.iter().enumerate() {
             if let Some(reading) = reading {
                 self.has_fraction[mark] |= !reading.is_integer();
@@ -170,15 +196,26 @@ impl Column {
         is_inferred || self.declared == Some(Declared::Number)
     }
 
-    /// Whether the column proves that the file uses this mark.
-    pub(super) fn uses(&self, mark: Mark) -> bool {
+    /// Whether the column has numbers that are valid only with this mark.
+    fn uses(&self, mark: Mark) -> bool {
         self.is_numeric() && self.requires[mark as usize].any()
+    }
+
+    fn is_list(&self) -> bool {
+        self.uses(Mark::Comma) && !self.uses(Mark::Point) && !self.proves_mark
     }
 
     pub(super) fn decide(&self, marks: &Marks, warnings: &mut Vec<String>) -> Result<Type, Error> {
         let name = &self.name;
         let decided = match &self.declared {
             Some(Declared::Date(format)) => Type::Date(format.clone()),
+            None if marks.given == Some(Mark::Point) && self.is_list() => {
+                let Seen { line, value, .. } = &self.requires[Mark::Comma as usize];
+                warnings.push(format!(
+                    "column {name:?} is text because of {value:?} on line {line}, and --decimal point"
+                ));
+                return Ok(Type::Text);
+            }
             _ if self.is_numeric() => self.number_type(marks, warnings)?,
             _ if self.booleans > 0 && self.booleans + self.placeholders.count == self.values => Type::Boolean,
             _ => {
@@ -254,7 +291,7 @@ impl Column {
                     self.ambiguous_number(&self.other_currency, "has a different currency than earlier rows")
                 );
             }
-            if marks.is_comma_delimited && marks.used[Mark::Point as usize] && self.uses(Mark::Comma) {
+            if marks.delimiter == b',' && marks.used[Mark::Point as usize] && self.uses(Mark::Comma) {
                 let cause = "could be a list, because other columns have a decimal point";
                 return Err(self.ambiguous_number(&self.requires[Mark::Comma as usize], cause));
             }
@@ -274,13 +311,11 @@ impl Column {
         }
         let own = [Mark::Point, Mark::Comma].into_iter().find(|mark| self.uses(*mark));
         let Seen { count: 1.., line, value } = &self.ambiguous else { return Ok(own.unwrap_or(Mark::Point)) };
-        match (own, marks.given, marks.used) {
+        match (own, marks.given, marks.borrowed(self.has_fraction)) {
             (Some(own), Some(given), _) if own != given => {
                 mixed(&self.requires[own as usize], "--decimal".to_owned())
             }
-            (Some(mark), ..) | (_, Some(mark), _) => Ok(mark),
-            (.., [true, false]) => Ok(Mark::Point),
-            (.., [false, true]) => Ok(Mark::Comma),
+            (Some(mark), ..) | (_, Some(mark), _) | (.., Some(mark)) => Ok(mark),
             _ => Err(Problem::AmbiguousMark { column: self.name.clone(), value: value.clone() }.at(*line)),
         }
     }

@@ -166,6 +166,16 @@ impl<'a> Number<'a> {
         self.is_integer() && self.currency.is_none() && self.integer.matches([' ', '.']).count() > 1
     }
 
+    /// Whether it could also be a list such as `8,10`, or a version or a size such as `8.5`.
+    pub(super) fn could_be_list(&self) -> bool {
+        let is_bare =
+            self.currency.is_none() && !self.is_negative && !self.has_plus && self.exponent.is_empty();
+        is_bare
+            && is_digits(self.integer)
+            && !self.integer.starts_with('0')
+            && !self.fraction.starts_with('0')
+    }
+
     /// Whether it has the form that Excel gives to integers of twelve or more digits, such as `1.23457E+15`.
     pub(super) fn is_rounded(&self) -> bool {
         let power = self.exponent.strip_prefix("E+").and_then(|power| power.parse::<usize>().ok());
