@@ -98,6 +98,8 @@ pub(super) struct Column {
     numbers: u64,
     booleans: u64,
     placeholders: Seen,
+    /// Whether one of those may be meant as text.
+    has_word: bool,
     identifiers: Seen,
     doubtful: Seen,
     rounded: Seen,
@@ -125,7 +127,10 @@ impl Column {
         self.values += 1;
         match &self.declared {
             Some(Declared::Text) => {}
-            _ if value::is_placeholder(text) => self.placeholders.add(line, text),
+            _ if value::is_placeholder(text) => {
+                self.placeholders.add(line, text);
+                self.has_word |= value::is_word(text);
+            }
             Some(Declared::Date(format)) if value::iso_date(text, format).is_none() => {
                 return Err(self.mismatch(line, text, &format!("a date in the format {format}")));
             }
@@ -217,6 +222,8 @@ impl Column {
                 return Ok(Type::Text);
             }
             _ if self.is_numeric() => self.number_type(marks, warnings)?,
+            // As text, it would decide the type of a table's column before there is a value.
+            None if self.placeholders.count == self.values && !self.has_word => Type::Empty,
             _ if self.booleans > 0 && self.booleans + self.placeholders.count == self.values => Type::Boolean,
             _ => {
                 warnings.extend(self.explain_text()?);
@@ -243,7 +250,13 @@ impl Column {
     fn explain_text(&self) -> Result<Option<String>, Error> {
         let name = &self.name;
         let cause = [&self.texts, &self.identifiers, &self.doubtful].into_iter().find(|seen| seen.any());
-        let Some(Seen { line, value, .. }) = cause else { return Ok(None) };
+        let Some(Seen { line, value, .. }) = cause else {
+            let Seen { line, value, .. } = &self.placeholders;
+            let warning = format!(
+                "column {name:?} is text because of {value:?} on line {line}; pass --null if it means no value"
+            );
+            return Ok(self.has_word.then_some(warning));
+        };
         let has_amounts = self.has_fraction.contains(&true) || self.currency.is_some();
         let is_mostly_numbers = self.numbers >= self.texts.count;
         if has_amounts && is_mostly_numbers {

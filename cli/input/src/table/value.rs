@@ -10,6 +10,8 @@ const PLACEHOLDERS: &[&str] =
     &["n/a", "na", "n.a.", "#n/a", "#nv", "null", "none", "nan", r"\N", "-", "--", "–", "—"];
 
 pub(super) enum Type {
+    /// Nothing but empty fields and placeholders.
+    Empty,
     Text,
     Boolean,
     Integer(Mark),
@@ -21,6 +23,7 @@ pub(super) enum Type {
 impl Type {
     pub(super) fn name(&self) -> &'static str {
         match self {
+            Type::Empty => "empty",
             Type::Text => "text",
             Type::Boolean => "boolean",
             Type::Integer(_) => "integer",
@@ -35,6 +38,7 @@ impl Type {
         match self {
             Type::Text => write_string(without_formula(field), json),
             _ if is_placeholder(trimmed) => json.extend_from_slice(b"null"),
+            Type::Empty => return None,
             Type::Boolean => json.extend_from_slice(boolean(trimmed)?.as_bytes()),
             Type::Integer(mark) => Number::parse(trimmed, *mark)?.write_json(false, json),
             Type::Decimal(mark) => Number::parse(trimmed, *mark)?.write_json(true, json),
@@ -65,6 +69,11 @@ pub(super) fn is_placeholder(text: &str) -> bool {
     // Excel's accounting format writes `$ -`.
     let text = text.trim_matches(['$', '€', '£', ' ']);
     PLACEHOLDERS.iter().any(|placeholder| text.eq_ignore_ascii_case(placeholder))
+}
+
+/// Whether a placeholder is also a region or a category, and so may fill a text column.
+pub(super) fn is_word(placeholder: &str) -> bool {
+    ["na", "none"].iter().any(|word| placeholder.eq_ignore_ascii_case(word))
 }
 
 pub(super) fn boolean(text: &str) -> Option<&'static str> {

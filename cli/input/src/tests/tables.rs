@@ -48,6 +48,9 @@ fn a_column_has_one_type() {
         ("1.234|0.125", "1.234|0.125"),
         ("($1.50)|-$2|$-3|4-|−5|$ -|'-6", "-1.50|-2.0|-3.0|-4.0|-5.0|null|-6.0"),
         ("TRUE|false|NULL", "true|false|null"),
+        ("-||N/A|--", "null|null|null|null"),
+        ("NA|NA", "'NA'|'NA'"),
+        ("-|x", "'-'|'x'"),
         ("NA|true|DE", "'NA'|'true'|'DE'"),
         ("01.02.2026|2026-02-01|19%", "'01.02.2026'|'2026-02-01'|'19%'"),
     ] {
@@ -88,6 +91,8 @@ fn assumptions_are_named() {
     for (input, warning) in [
         ("a;b\n1.234;2,5", "decimal comma of other columns"),
         ("a,b\nx,1\ny,N/A", "\"N/A\" on line 3 are null"),
+        ("a,b\nx,-", "\"-\" on line 2 are null"),
+        ("a,b\nx,NA", "text because of \"NA\" on line 2; pass --null"),
         ("a,b\nx,1\ny,two", "text because of \"two\" on line 3"),
         ("a,b\nx,RM12.50", "text because of \"RM12.50\""),
         ("a,Order Date\nx,46082", "serial dates"),
