@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::limits::{COLUMNS_MAX, EXCERPT_CHARS, RECORD_BYTES_MAX};
+use crate::limits::{COLUMNS_MAX, EXCERPT_CHARS, RECORD_BYTES_MAX, TOTALS_MAX};
 
 /// Why an input cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -73,9 +73,13 @@ pub enum Problem {
     )]
     MissingFields { expected: usize, found: usize },
     #[error(
-        "the row looks like a total or a footer, which would distort sums: pass --totals skip or --totals keep"
+        "the row looks like a total or a footer, which would distort sums: pass --totals skip to omit {0}, or --totals keep"
     )]
-    Totals,
+    Totals(String),
+    #[error(
+        "more than {TOTALS_MAX} rows look like totals: export the data without them, or pass --totals keep"
+    )]
+    TooManyTotals,
     #[error("{value:?} in column {column:?} is not {expected}: pass --null {} if it means no value, omit the row with \
              --skip-lines, or pass {}", shell_word(.value), declare(.column, "text"))]
     Mismatch { column: String, value: String, expected: String },

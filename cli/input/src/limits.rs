@@ -26,3 +26,15 @@ pub(crate) const KEYS_IN_MEMORY: usize = 1 << 20;
 
 /// The buffers for reading that file, together.
 pub(crate) const KEY_MERGE_BYTES: usize = 1024 * 1024;
+
+/// The rows that may be totals, at about 150 bytes each.
+pub(crate) const TOTALS_MAX: usize = 1_000_000;
+
+/// Beyond this many, rows that only repeat another one or contain a word such as `Total` are not remembered.
+pub(crate) const TOTAL_HINTS_MAX: usize = 1_000;
+
+/// How deeply subtotals can be nested.
+pub(crate) const TOTAL_LEVELS_MAX: usize = 6;
+
+/// More rows after the last total are a group of their own rather than a footer.
+pub(crate) const FOOTER_ROWS: usize = 4;

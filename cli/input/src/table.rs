@@ -1,6 +1,7 @@
 //! The two passes over CSV: the first checks the rows and infers the types, and the second writes JSON.
 
 mod body;
+mod check;
 mod column;
 mod layout;
 mod number;
@@ -11,17 +12,17 @@ mod value;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use self::body::Body;
+use self::check::{Check, Checked};
 use self::column::{Column, Marks};
 use self::rows::Row;
 use self::value::Type;
 use crate::encoding::{self, Text};
-use crate::keys::Keys;
 use crate::limits::CHUNK_BYTES;
 use crate::source::Source;
-use crate::{Error, Options, Problem, Reader, Record, Summary, Totals};
+use crate::{Error, Options, Reader, Record, Summary};
 
 pub(crate) fn open(
     input: File,
@@ -35,13 +36,11 @@ pub(crate) fn open(
     let layout = Arc::new(layout::detect(&text, &mut options, &mut warnings)?);
     let names = unique_names(&layout.header);
     let key = options.key_column.as_ref().map(|name| position(&names, name)).transpose()?;
-    let mut columns = declared_columns(names, &options)?;
+    let columns = &declared_columns(names, &options)?;
 
-    let mut body = Body::new(text(), layout.clone(), &options);
-    let remaining = check(&mut body, &mut columns, key, &options, checked, &mut warnings)?;
-    warnings.extend(body.headers.warning("the header is repeated"));
-    warnings.extend(body.rules.warning("nothing but dashes"));
-    warnings.extend(body.totals.warning("a total or a footer; --totals keep overrides this"));
+    let body = |totals: &[u64]| Body::new(text(), layout.clone(), &options, totals);
+    let check = Check { body: &body, columns, key, options: &options, progress: checked };
+    let Checked { columns, records: remaining, totals } = check.run(&mut warnings)?;
 
     let marks = Marks::new(&columns, options.decimal, layout.delimiter);
     let mut summary = Summary {
@@ -70,7 +69,7 @@ pub(crate) fn open(
     }
     let fields: Arc<[Field]> = fields.into();
     let records = |copy| -> Box<dyn Reader> {
-        let (body, fields) = (Body::new(text(), layout.clone(), &options), Arc::clone(&fields));
+        let (body, fields) = (body(&totals), Arc::clone(&fields));
         Box::new(Records { body, fields, key, nulls: options.nulls.clone(), remaining, copy })
     };
     Ok((summary, records(Some(records(None)))))
@@ -119,51 +118,6 @@ fn declared_columns(names: Vec<String>, options: &Options) -> Result<Vec<Column>
 
 fn is_null(trimmed: &str, nulls: &[String]) -> bool {
     value::without_formula(trimmed).is_empty() || nulls.iter().any(|null| null == trimmed)
-}
-
-/// The first pass. Returns the number of records, which excludes a last row that is skipped.
-fn check(
-    body: &mut Body,
-    columns: &mut [Column],
-    key: Option<usize>,
-    options: &Options,
-    checked: &AtomicU64,
-    warnings: &mut Vec<String>,
-) -> Result<u64, Error> {
-    let mut keys = Keys::default();
-    let (mut row, mut next, mut count) = (Row::default(), Row::default(), 0);
-    let mut has_next = body.read(&mut next)?;
-    while has_next {
-        std::mem::swap(&mut row, &mut next);
-        has_next = body.read(&mut next)?;
-        let is_labelled = totals::is_labelled(&row);
-        let is_suspect = is_labelled || (!has_next && totals::is_footer(&row, columns, count));
-        if is_suspect && options.totals != Some(Totals::Keep) {
-            let is_certain = is_labelled && !has_next && totals::has_sum(&row, columns);
-            if !is_certain && options.totals.is_none() {
-                return Err(Problem::Totals.at(row.line));
-            }
-            // With `Totals::Skip` the body omits labelled rows, so this is the last row in either case.
-            body.totals.add(row.line);
-            break;
-        }
-        body.check_width(&row)?;
-        for (index, column) in columns.iter_mut().enumerate() {
-            let text = row.trimmed(index);
-            if !is_null(text, &options.nulls) {
-                column.observe(row.line, text)?;
-            } else if key == Some(index) {
-                return Err(Problem::EmptyKey(column.name.clone()).at(row.line));
-            }
-        }
-        if let Some(index) = key {
-            keys.add(value::without_formula(row.trimmed(index)).as_bytes(), row.line);
-        }
-        count += 1;
-        checked.store(count, Ordering::Relaxed);
-    }
-    warnings.extend(keys.warning());
-    Ok(count)
 }
 
 struct Field {

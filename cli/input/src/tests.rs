@@ -3,6 +3,7 @@
 mod documents;
 mod properties;
 mod tables;
+mod totals;
 
 use std::fs::File;
 use std::io::{Seek, Write};

@@ -77,7 +77,7 @@ struct CsvArgs {
     /// Omit the rows that begin on these lines, such as 2,7-9,500-
     #[arg(long, value_name = "LINES", value_delimiter = ',')]
     skip_lines: Vec<LineRange>,
-    /// What to do with rows that look like totals or a footer: skip or keep
+    /// What to do with rows that look like totals or a footer: skip, or keep all [default: skip if certain, otherwise fail]
     #[arg(long, value_name = "ACTION")]
     totals: Option<Totals>,
     /// Accept rows with missing fields, or extra empty ones, at their end

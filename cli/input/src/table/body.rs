@@ -1,37 +1,54 @@
 //! The rows below the header. Both passes read them here, so that they skip the same ones.
 
+use std::fmt;
 use std::sync::Arc;
 
 use super::layout::Layout;
 use super::rows::{Row, Rows};
-use super::totals;
 use crate::encoding::Text;
 use crate::limits::LISTED_LINES_MAX;
-use crate::{Error, Options, Problem, Totals};
+use crate::{Error, Options, Problem};
 
-/// Rows that were skipped for one reason.
+/// The rows that a message names.
 #[derive(Default)]
-pub(super) struct Skipped {
-    lines: Vec<String>,
+pub(super) struct Lines {
+    listed: Vec<String>,
     unlisted: u64,
 }
 
-impl Skipped {
-    pub(super) fn add(&mut self, line: u64) {
-        if self.lines.len() < LISTED_LINES_MAX {
-            self.lines.push(line.to_string());
+impl Lines {
+    fn add(&mut self, line: u64) {
+        if self.listed.len() < LISTED_LINES_MAX {
+            self.listed.push(line.to_string());
         } else {
             self.unlisted += 1;
         }
     }
 
-    pub(super) fn warning(&self, what: &str) -> Option<String> {
-        let lines = self.lines.join(", ");
-        match (self.lines.len(), self.unlisted) {
-            (0, _) => None,
-            (1, _) => Some(format!("skipped line {lines}: {what}")),
-            (_, 0) => Some(format!("skipped lines {lines}: {what}")),
-            (_, more) => Some(format!("skipped lines {lines} and {more} more: {what}")),
+    pub(super) fn is_empty(&self) -> bool {
+        self.listed.is_empty()
+    }
+
+    pub(super) fn skipped(&self, what: &str) -> Option<String> {
+        (!self.is_empty()).then(|| format!("skipped {self}: {what}"))
+    }
+}
+
+impl FromIterator<u64> for Lines {
+    fn from_iter<I: IntoIterator<Item = u64>>(numbers: I) -> Lines {
+        let mut lines = Lines::default();
+        numbers.into_iter().for_each(|line| lines.add(line));
+        lines
+    }
+}
+
+impl fmt::Display for Lines {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines = self.listed.join(", ");
+        match (self.listed.len(), self.unlisted) {
+            (1, _) => write!(f, "line {lines}"),
+            (_, 0) => write!(f, "lines {lines}"),
+            (_, more) => write!(f, "lines {lines} and {more} more"),
         }
     }
 }
@@ -39,27 +56,32 @@ impl Skipped {
 pub(super) struct Body {
     rows: Rows,
     layout: Arc<Layout>,
-    skips_totals: bool,
+    /// The lines to skip, in order.
+    totals: Vec<u64>,
     is_ragged: bool,
     /// The number of fields in the first row, and its line.
     width: Option<(usize, u64)>,
-    pub(super) headers: Skipped,
-    pub(super) rules: Skipped,
-    pub(super) totals: Skipped,
+    headers: Lines,
+    rules: Lines,
 }
 
 impl Body {
-    pub(super) fn new(text: Text, layout: Arc<Layout>, options: &Options) -> Body {
+    pub(super) fn new(text: Text, layout: Arc<Layout>, options: &Options, totals: &[u64]) -> Body {
         Body {
             rows: Rows::new(text, layout.delimiter, options),
             layout,
-            skips_totals: options.totals == Some(Totals::Skip),
+            totals: totals.to_vec(),
             is_ragged: options.ragged,
             width: None,
-            headers: Skipped::default(),
-            rules: Skipped::default(),
-            totals: Skipped::default(),
+            headers: Lines::default(),
+            rules: Lines::default(),
         }
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        [self.headers.skipped("the header is repeated"), self.rules.skipped("nothing but dashes")]
+            .into_iter()
+            .flatten()
     }
 
     /// Returns false at the end.
@@ -75,9 +97,7 @@ impl Body {
                 return Err(Problem::ReorderedHeader.at(row.line));
             } else if row.values().all(|text| text.bytes().all(|byte| byte == b'-')) {
                 self.rules.add(row.line);
-            } else if self.skips_totals && totals::is_labelled(row) {
-                self.totals.add(row.line);
-            } else {
+            } else if self.totals.binary_search(&row.line).is_err() {
                 return Ok(true);
             }
         }

@@ -38,7 +38,7 @@ const UNIT_BYTES_MAX: usize = 5;
 const SERIAL_DATES: Range<f64> = 20_000.0..60_000.0;
 
 /// How many values of one kind there are, and the first of them.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Seen {
     count: u64,
     line: u64,
@@ -89,7 +89,7 @@ impl Marks {
 }
 
 /// The evidence for a column's type. Arrays are indexed by [`Mark`].
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Column {
     pub(super) name: String,
     declared: Option<Declared>,
@@ -122,8 +122,8 @@ impl Column {
         Column { name, declared, ..Column::default() }
     }
 
-    /// Takes a trimmed field that is not empty into account.
-    pub(super) fn observe(&mut self, line: u64, text: &str) -> Result<(), Error> {
+    /// Takes a trimmed field that is not empty into account. Returns a number's value with each mark, or NaN if that is invalid.
+    pub(super) fn observe(&mut self, line: u64, text: &str) -> Result<Option<[f64; 2]>, Error> {
         self.values += 1;
         match &self.declared {
             Some(Declared::Text) => {}
@@ -145,12 +145,12 @@ impl Column {
                     if declared.is_none() && number.is_identifier() {
                         self.identifiers.add(line, text);
                     } else {
-                        self.observe_number(line, text, number, readings);
+                        return Ok(Some(self.observe_number(line, text, number, readings)));
                     }
                 }
             },
         }
-        Ok(())
+        Ok(None)
     }
 
     fn observe_number(
@@ -159,7 +159,7 @@ impl Column {
         text: &str,
         number: Number<'_>,
         readings: [Option<Number<'_>>; 2],
-    ) {
+    ) -> [f64; 2] {
         self.numbers += 1;
         match readings {
             [Some(point), Some(comma)] if point.is_integer() == comma.is_integer() => {}
@@ -169,10 +169,12 @@ impl Column {
         }
         self.proves_mark =
             self.proves_mark || (readings.iter().any(Option::is_none) && !number.could_be_list());
+        let mut amount = [f64::NAN; 2];
         for (mark, reading) in readings.iter().enumerate() {
             if let Some(reading) = reading {
                 self.has_fraction[mark] |= !reading.is_integer();
-                self.sums[mark] += reading.approximate();
+                amount[mark] = reading.approximate();
+                self.sums[mark] += amount[mark];
             }
         }
         if number.is_rounded() {
@@ -184,16 +186,7 @@ impl Column {
         if number.currency.is_some_and(|currency| *self.currency.get_or_insert(currency) != currency) {
             self.other_currency.add(line, text);
         }
-    }
-
-    /// Whether the text is the sum of the values so far, to the nearest cent.
-    pub(super) fn sums_to(&self, text: &str) -> bool {
-        let matches = |(reading, sum): (Option<Number<'_>>, f64)| {
-            reading.is_some_and(|total| {
-                sum != 0.0 && (total.approximate() - sum).abs() < 0.005 + sum.abs() * 1e-10
-            })
-        };
-        self.numbers > 1 && number::readings(text).into_iter().zip(self.sums).any(matches)
+        amount
     }
 
     fn is_numeric(&self) -> bool {

@@ -17,6 +17,8 @@ const END_OF_FILE: u8 = 0x1a;
 pub(super) struct Row {
     pub(super) line: u64,
     pub(super) fields: StringRecord,
+    /// Whether the input ends within its line.
+    pub(super) is_unterminated: bool,
 }
 
 impl Row {
@@ -43,7 +45,16 @@ impl Rows {
             .delimiter(delimiter)
             .quoting(quotes != Quotes::None)
             .escape((quotes == Quotes::Backslash).then_some(b'\\'))
-            .from_reader(Strict { text, delimiter, quotes, skipped, row: Vec::new(), position: 0, line: 0 });
+            .from_reader(Strict {
+                text,
+                delimiter,
+                quotes,
+                skipped,
+                row: Vec::new(),
+                position: 0,
+                line: 0,
+                is_unterminated: false,
+            });
         Rows(reader)
     }
 
@@ -51,7 +62,10 @@ impl Rows {
     pub(super) fn read(&mut self, row: &mut Row) -> Result<bool, Error> {
         loop {
             match self.0.read_record(&mut row.fields).map_err(csv::Error::into_kind) {
-                Ok(true) => row.line = self.0.get_ref().line,
+                Ok(true) => {
+                    (row.line, row.is_unterminated) =
+                        (self.0.get_ref().line, self.0.get_ref().is_unterminated)
+                }
                 Ok(false) => return Ok(false),
                 Err(csv::ErrorKind::Io(error)) => return Err(error.into()),
                 Err(_) => return Err(Problem::Encoding("UTF-8").at(self.0.get_ref().line)),
@@ -87,6 +101,7 @@ struct Strict {
     row: Vec<u8>,
     position: usize,
     line: u64,
+    is_unterminated: bool,
 }
 
 impl Strict {
@@ -112,7 +127,10 @@ impl Strict {
                     self.row.clear();
                     return Ok(());
                 }
-                None => b'\n',
+                None => {
+                    self.is_unterminated = true;
+                    b'\n'
+                }
             };
             state = match (state, byte) {
                 (Quoted, b'"') => AfterQuote,

@@ -125,7 +125,7 @@ fn an_ambiguity_names_its_line_and_the_flag_that_settles_it() {
         ("a,1\nx,2", 1, "--header-line 1", "'1':2}"),
         ("a,\nx,y\nz,w", 2, "--header-line 1", "'w'}"),
         ("Order,,Buyer\na,b,c\n1,2,3", 1, "--header-line 2", "'c':3}"),
-        ("a,b\nx,1\nSubtotal,1\ny,2\nTotal,3", 3, "--totals skip", "1}{'a':'y','b':2}"),
+        ("a,b\nx,1\nSubtotal,7\ny,2\nTotal,3", 3, "--totals skip", "1}{'a':'y','b':2}"),
         ("a,b\nx,1\ny,2\n,3", 4, "--totals skip", "2}"),
         ("a,b\nx,1\ny,2\nTotal,9", 4, "--totals keep", "9}"),
         ("a,b,c\n1,2,3\nEnd of report,,", 3, "--totals skip", "3}"),

@@ -1,0 +1,115 @@
+//! The first pass, which checks the rows, collects the evidence for types, and finds the totals.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::body::{Body, Lines};
+use super::column::Column;
+use super::rows::Row;
+use super::totals::{Entry, Label, Search};
+use super::{is_null, value};
+use crate::keys::Keys;
+use crate::{Error, Options, Problem, Totals};
+
+/// What is known about the rows that become records.
+pub(super) struct Checked {
+    pub(super) columns: Vec<Column>,
+    pub(super) records: u64,
+    /// The lines that are skipped as totals, in order.
+    pub(super) totals: Vec<u64>,
+}
+
+pub(super) struct Check<'a> {
+    /// Returns the rows, except those on the given lines.
+    pub(super) body: &'a dyn Fn(&[u64]) -> Body,
+    pub(super) columns: &'a [Column],
+    pub(super) key: Option<usize>,
+    pub(super) options: &'a Options,
+    pub(super) progress: &'a AtomicU64,
+}
+
+struct Pass {
+    body: Body,
+    columns: Vec<Column>,
+    keys: Keys,
+    records: u64,
+    /// Rows such as `Total`, which are never data unless the user says so.
+    labelled: usize,
+    /// The first invalid row, which may still turn out to be a total.
+    error: Option<Error>,
+}
+
+impl Check<'_> {
+    pub(super) fn run(&self, warnings: &mut Vec<String>) -> Result<Checked, Error> {
+        let mut search = (self.options.totals != Some(Totals::Keep)).then(|| Search::new(self.columns.len()));
+        let mut pass = self.read(&[], search.as_mut())?;
+        let totals = search
+            .map(|search| search.finish(self.options.totals, warnings))
+            .transpose()?
+            .unwrap_or_default();
+        if totals.len() > pass.labelled {
+            // Some totals were counted as data, and have affected the types.
+            drop(pass);
+            pass = self.read(&totals, None)?;
+        }
+        if let Some(error) = pass.error {
+            return Err(error);
+        }
+        warnings.extend(pass.body.warnings());
+        let skipped: Lines = totals.iter().copied().collect();
+        warnings.extend(skipped.skipped("a total or a footer; --totals keep overrides this"));
+        warnings.extend(pass.keys.warning());
+        Ok(Checked { columns: pass.columns, records: pass.records, totals })
+    }
+
+    fn read(&self, totals: &[u64], mut search: Option<&mut Search>) -> Result<Pass, Error> {
+        let (body, columns, keys) = ((self.body)(totals), self.columns.to_vec(), Keys::default());
+        let mut pass = Pass { body, columns, keys, records: 0, labelled: 0, error: None };
+        let (mut row, mut entry, mut discarded) = (Row::default(), Entry::default(), self.columns.to_vec());
+        while pass.body.read(&mut row).map_err(|error| pass.error.take().unwrap_or(error))? {
+            let label = if search.is_some() { Label::of(&row) } else { Label::None };
+            entry.start(row.line, label);
+            if label == Label::Total {
+                pass.labelled += 1;
+                self.observe(&row, &mut discarded, &mut entry);
+            } else {
+                let invalid = self.observe(&row, &mut pass.columns, &mut entry);
+                if pass.error.is_none() {
+                    pass.error = pass.body.check_width(&row).err().or(invalid);
+                }
+                if let Some(index) = self.key {
+                    pass.keys.add(value::without_formula(row.trimmed(index)).as_bytes(), row.line);
+                }
+                pass.records += 1;
+                self.progress.store(pass.records, Ordering::Relaxed);
+            }
+            match &mut search {
+                Some(search) => search.read(&row, &entry)?,
+                None if pass.error.is_some() => break,
+                None => {}
+            }
+        }
+        Ok(pass)
+    }
+
+    /// Returns the first problem of the row.
+    fn observe(&self, row: &Row, columns: &mut [Column], entry: &mut Entry) -> Option<Error> {
+        let mut problem = None;
+        for (index, column) in columns.iter_mut().enumerate() {
+            let text = row.trimmed(index);
+            if is_null(text, &self.options.nulls) {
+                if self.key == Some(index) {
+                    problem.get_or_insert(Problem::EmptyKey(column.name.clone()).at(row.line));
+                }
+                continue;
+            }
+            let amount = column.observe(row.line, text).unwrap_or_else(|error| {
+                problem.get_or_insert(error);
+                None
+            });
+            if amount.is_some() || !value::is_placeholder(text) {
+                entry.push(index, text, amount);
+            }
+        }
+        problem
+    }
+}

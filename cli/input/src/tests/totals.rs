@@ -1,0 +1,236 @@
+//! Reports with totals, and reports that only seem to have them.
+
+use std::collections::BTreeSet;
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::{Output, csv};
+
+fn lines(output: &Output) -> Vec<u64> {
+    output.records.iter().map(|record| record.line).collect()
+}
+
+/// `|` stands for a line end.
+fn table(rows: &str) -> String {
+    rows.replace('|', "\n") + "\n"
+}
+
+#[test]
+fn a_sum_with_two_signs_is_skipped_and_named() {
+    for (rows, data, skipped) in [
+        ("a,b,c|x,1,10|y,2,15|z,3,5.5|Totales,6,30.5", &[2, 3, 4][..], "line 5"),
+        ("a,b,c|x,10,45|y,5,15|Total Drinks,15,60|z,4,12|w,2,9|Total Food,6,21", &[2, 3, 5, 6], "lines 4, 7"),
+        (
+            "a;b;c|N;x;1,50|N;y;2,00|N Ergebnis;;3,50|S;z;4,00|S Ergebnis;;4,00|Gesamt;;7,50",
+            &[2, 3, 5],
+            "lines 4, 6, 7",
+        ),
+        ("a,b,c,d|x,p,USD,1.5|y,q,USD,2|Total: Ads,--,USD,3.5|Total: All,--,USD,3.5", &[2, 3], "lines 4, 5"),
+        (
+            "a,b,c,d|2026-03-01,,171,18.1|2026-03-01,x,120,12|2026-03-01,y,50,6|2026-03-01,z,1,0.1",
+            &[3, 4, 5],
+            "line 2",
+        ),
+        ("a,b,c|x,1,2|y,5,7|Total,6,9|Source: the till,,|Page 1,,", &[2, 3], "lines 4, 5, 6"),
+        (
+            "a,b,c|All total,,10.5|x,p,1.5|y,p,2|A total,,3.5|x,p,3|y,p,4|B total,,7|N total,,10.5",
+            &[3, 4, 6, 7],
+            "lines 2, 5, 8, 9",
+        ),
+        ("a,b|Total,30|x,10|y,20", &[3, 4], "line 2"),
+        ("a,b|x,33.33|y,33.33|z,33.33|Total,100.00", &[2, 3, 4], "line 5"),
+        ("id,b|17,10|25,20|Σύνολο,30", &[2, 3], "line 4"),
+        ("a,b|x,10|y,20|Total Wine,30|Total,60", &[2, 3, 4], "line 5"),
+    ] {
+        let output = csv(table(rows), "").expect(rows);
+        assert_eq!(lines(&output), data, "{rows}");
+        let warning = format!("skipped {skipped}: a total or a footer; --totals keep overrides this");
+        assert_eq!(output.warnings, warning, "{rows}");
+        let kept = csv(table(rows), "--totals keep").expect(rows);
+        assert_eq!((kept.records.len(), kept.warnings.contains("total")), (rows.matches('|').count(), false));
+    }
+}
+
+#[test]
+fn a_sum_with_one_sign_stops_until_the_user_decides() {
+    for (rows, data, line) in [
+        ("a;b|x;10,00|y;15,00|Total HT;25,00|Total TTC;30,00", &[2, 3][..], 4),
+        ("a,b|x,10|y,20|Yhteensä,30", &[2, 3], 4),
+        ("a,b,c|x,1,10|y,4,15|Guztira,5,25", &[2, 3], 4),
+        ("a,b,c|2026,Male,15|2026,Female,16|2026,Total,31", &[2, 3], 4),
+        ("a,b,c|N,,30|N,x,10|N,y,20|S,,5|S,z,5|W,,13|W,v,6|W,w,7|Total,,48", &[3, 4, 6, 8, 9], 2),
+    ] {
+        let error = csv(table(rows), "").expect_err(rows);
+        assert!(
+            error.starts_with(&format!("input line {line}: ")) && error.contains("--totals skip"),
+            "{error}"
+        );
+        assert_eq!(lines(&csv(table(rows), "--totals skip").expect(rows)), data, "{rows}");
+    }
+}
+
+#[test]
+fn a_coincidence_is_kept() {
+    for (rows, warning) in [
+        ("a,b|x,10|y,20|z,30", "kept line 4:"),
+        ("a,b|x,10|y,20|z,30|w,45", "kept line 4:"),
+        ("a,b|x,30|y,10|z,20", "kept line 2:"),
+        ("a,qty,cost|x,1,4.50|y,1,4.50|z,2,9.00", "kept line 4:"),
+        ("a,note,b|x,p,10|y,q,20|z,,30|v,,7|w,r,8", "kept line 4:"),
+        ("id,b|1,10|2,17|3,12", ""),
+        ("a,b|x,30|y,10|z,20|w,45", ""),
+        ("a,b|x,5|y,-5|z,0", ""),
+        ("a,b,c|x,Dallas,7|Total Wine,Austin,10.50", ""),
+    ] {
+        for flags in ["", "--totals skip"] {
+            let output = csv(table(rows), flags).expect(rows);
+            assert_eq!(output.records.len(), rows.matches('|').count(), "{rows}");
+            assert!(output.warnings.starts_with(warning), "{rows}: {}", output.warnings);
+            assert_eq!(output.warnings.is_empty(), warning.is_empty(), "{rows}: {}", output.warnings);
+        }
+    }
+}
+
+#[test]
+fn a_total_affects_neither_types_nor_keys() {
+    let input = table("id,name,sum|,,30.0|7,x,10|9,y,20");
+    let output = csv(input, "--totals skip --key-column id").unwrap();
+    assert_eq!(output.text(), "{'id':7,'name':'x','sum':10}{'id':9,'name':'y','sum':20}");
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Place {
+    Nowhere,
+    Above,
+    Below,
+}
+
+/// A quantity and cents.
+type Item = (i64, i64);
+
+#[derive(Debug)]
+struct Report {
+    groups: Vec<Vec<Item>>,
+    subtotals: Place,
+    total: Place,
+    /// `{}` stands for the name of the group.
+    label: &'static str,
+    has_quantity: bool,
+    /// A second text column, which totals leave empty.
+    has_customer: bool,
+    is_german: bool,
+}
+
+impl Report {
+    /// The text, and the lines of its totals.
+    fn write(&self) -> (String, BTreeSet<u64>) {
+        let sum = |items: &[Item]| items.iter().fold((0, 0), |sum, item| (sum.0 + item.0, sum.1 + item.1));
+        let enclose = |rows: &mut Vec<_>, place, name: &str, items: &[Item]| {
+            let total = (self.label.replace("{}", name), "", sum(items));
+            match place {
+                Place::Nowhere => {}
+                Place::Above => rows.insert(0, total),
+                Place::Below => rows.push(total),
+            }
+        };
+        let mut rows = Vec::new();
+        for (name, items) in ["North", "South", "East", "West"].into_iter().zip(&self.groups) {
+            let names =
+                ["Total Wine", "Tea", "Summer hat", "Ink", "Pad"].into_iter().cycle().skip(rows.len() + 1);
+            let mut group = names.zip(items).map(|(name, item)| (name.to_owned(), "Ann", *item)).collect();
+            enclose(&mut group, self.subtotals, name, items);
+            rows.append(&mut group);
+        }
+        enclose(&mut rows, self.total, "All", &self.groups.concat());
+
+        let (delimiter, mark) = if self.is_german { (";", ',') } else { (",", '.') };
+        let line = |fields: [&str; 4]| {
+            let shown = fields.into_iter().zip([true, self.has_customer, self.has_quantity, true]);
+            shown
+                .filter_map(|(field, is_shown)| is_shown.then_some(field))
+                .collect::<Vec<_>>()
+                .join(delimiter)
+                + "\n"
+        };
+        let (mut text, mut totals) = (line(["Item", "Customer", "Quantity", "Amount"]), BTreeSet::new());
+        for (number, (name, customer, (quantity, cents))) in (2..).zip(rows) {
+            let sign = if cents < 0 { "-" } else { "" };
+            let amount = format!("{sign}{}{mark}{:02}", cents.abs() / 100, cents.abs() % 100);
+            text += &line([&name, customer, &quantity.to_string(), &amount]);
+            totals.extend(customer.is_empty().then_some(number));
+        }
+        (text, totals)
+    }
+}
+
+fn reports(cents: impl Strategy<Value = i64>, places: &'static [Place]) -> impl Strategy<Value = Report> {
+    const LABELS: &[&str] = &[
+        "Total",
+        "Total {}",
+        "{} Ergebnis",
+        "Sous-total:",
+        "ИТОГО",
+        "{} 小計",
+        "Guztira",
+        "Cyfanswm {}",
+        "{}",
+        "",
+        "--",
+    ];
+    let groups = vec(vec((1..40i64, cents), 2..7), 1..5);
+    (groups, select(places), select(places), select(LABELS), any::<[bool; 3]>()).prop_map(
+        |(groups, subtotals, total, label, [has_quantity, has_customer, is_german])| Report {
+            groups,
+            subtotals,
+            total,
+            label,
+            has_quantity,
+            has_customer,
+            is_german,
+        },
+    )
+}
+
+/// The numbers that follow `start` in a message, up to the next word.
+fn named(messages: &str, start: &str) -> BTreeSet<u64> {
+    let rest = messages.split_once(start).unwrap_or_default().1.trim_start_matches('s');
+    rest.split([' ', ',', ':']).filter(|word| !word.is_empty()).map_while(|word| word.parse().ok()).collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_total_of_a_report_is_skipped_or_named(
+        report in reports(-20_000..900_000i64, &[Place::Nowhere, Place::Above, Place::Below]),
+    ) {
+        let (text, totals) = report.write();
+        let output = csv(&text, "").or_else(|error| {
+            assert!(error.contains("--totals skip") && named(&error, "input line").is_subset(&totals), "{text}{error}");
+            csv(&text, "--totals skip")
+        });
+        let output = output.unwrap();
+        let (skipped, kept) = (named(&output.warnings, "skipped line"), named(&output.warnings, "kept line"));
+        prop_assert!(skipped.is_subset(&totals) && totals.is_subset(&(&skipped | &kept)), "{text}{}", output.warnings);
+        if report.has_customer || report.label.contains("otal") {
+            let amounts = output.values().into_iter().map(|row| row["Amount"].as_f64().unwrap());
+            let expected: i64 = report.groups.concat().iter().map(|item| item.1).sum();
+            prop_assert_eq!((amounts.sum::<f64>() * 100.0).round() as i64, expected, "{}{}", text, output.warnings);
+        }
+    }
+
+    /// Round amounts often are the sum of their neighbours.
+    #[test]
+    fn a_report_without_totals_loses_no_row(report in reports((1..9i64).prop_map(|step| step * 500), &[Place::Nowhere])) {
+        let (text, _) = report.write();
+        let text = text.replace("Total Wine", "Wine");
+        let output = csv(&text, "").or_else(|error| {
+            assert!(report.has_quantity && error.contains("--totals keep"), "{text}{error}");
+            csv(&text, "--totals keep")
+        });
+        prop_assert_eq!(output.unwrap().records.len(), report.groups.concat().len(), "{}", text);
+    }
+}
