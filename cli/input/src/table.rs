@@ -3,11 +3,13 @@
 mod body;
 mod check;
 mod column;
+mod first_row;
 mod layout;
 mod number;
 mod rows;
 mod totals;
 mod value;
+mod widths;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -39,7 +41,8 @@ pub(crate) fn open(
     let columns = &declared_columns(names, &options)?;
 
     let body = |totals: &[u64]| Body::new(text(), layout.clone(), &options, totals);
-    let check = Check { body: &body, columns, key, options: &options, progress: checked };
+    let check =
+        Check { body: &body, header: &layout.header, columns, key, options: &options, progress: checked };
     let Checked { columns, records: remaining, totals } = check.run(&mut warnings)?;
 
     let marks = Marks::new(&columns, options.decimal, layout.delimiter);

@@ -80,7 +80,7 @@ struct CsvArgs {
     /// What to do with rows that look like totals or a footer: skip, or keep all [default: skip if certain, otherwise fail]
     #[arg(long, value_name = "ACTION")]
     totals: Option<Totals>,
-    /// Accept rows with missing fields, or extra empty ones, at their end
+    /// Accept rows with missing fields, or extra empty ones, at their end, even if values may have shifted
     #[arg(long)]
     ragged: bool,
 }

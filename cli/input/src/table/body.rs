@@ -17,7 +17,7 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    fn add(&mut self, line: u64) {
+    pub(super) fn add(&mut self, line: u64) {
         if self.listed.len() < LISTED_LINES_MAX {
             self.listed.push(line.to_string());
         } else {
@@ -58,11 +58,9 @@ pub(super) struct Body {
     layout: Arc<Layout>,
     /// The lines to skip, in order.
     totals: Vec<u64>,
-    is_ragged: bool,
-    /// The number of fields in the first row, and its line.
-    width: Option<(usize, u64)>,
     headers: Lines,
     rules: Lines,
+    comments: Lines,
 }
 
 impl Body {
@@ -71,17 +69,19 @@ impl Body {
             rows: Rows::new(text, layout.delimiter, options),
             layout,
             totals: totals.to_vec(),
-            is_ragged: options.ragged,
-            width: None,
             headers: Lines::default(),
             rules: Lines::default(),
+            comments: Lines::default(),
         }
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        [self.headers.skipped("the header is repeated"), self.rules.skipped("nothing but dashes")]
-            .into_iter()
-            .flatten()
+        let skipped = [
+            (&self.headers, "the header is repeated"),
+            (&self.rules, "nothing but dashes"),
+            (&self.comments, "a comment"),
+        ];
+        skipped.into_iter().filter_map(|(lines, what)| lines.skipped(what))
     }
 
     /// Returns false at the end.
@@ -97,6 +97,8 @@ impl Body {
                 return Err(Problem::ReorderedHeader.at(row.line));
             } else if row.values().all(|text| text.bytes().all(|byte| byte == b'-')) {
                 self.rules.add(row.line);
+            } else if row.fields.len() == 1 && header.len() > 1 && row.trimmed(0).starts_with("# ") {
+                self.comments.add(row.line);
             } else if self.totals.binary_search(&row.line).is_err() {
                 return Ok(true);
             }
@@ -104,20 +106,12 @@ impl Body {
         Ok(false)
     }
 
-    /// The header and the rows may differ in empty fields at their end. The rows must agree with each other, because an unquoted
-    /// delimiter shifts the values of a row even if its last field is empty.
-    pub(super) fn check_width(&mut self, row: &Row) -> Result<(), Error> {
-        let (header, found) = (&self.layout.header, row.fields.len());
-        if (header.len()..found).any(|index| !row.trimmed(index).is_empty()) {
-            return Err(Problem::ExtraFields { expected: header.len(), found }.at(row.line));
+    /// Fails if the row has a value beyond the header.
+    pub(super) fn check_width(&self, row: &Row) -> Result<(), Error> {
+        let (expected, found) = (self.layout.header.len(), row.fields.len());
+        if (expected..found).any(|index| !row.trimmed(index).is_empty()) {
+            return Err(Problem::ExtraFields { expected, found }.at(row.line));
         }
-        if self.is_ragged {
-            return Ok(());
-        }
-        if header.iter().skip(found).any(|name| !name.is_empty()) {
-            return Err(Problem::MissingFields { expected: header.len(), found }.at(row.line));
-        }
-        let (expected, other) = *self.width.get_or_insert((found, row.line));
-        if found == expected { Ok(()) } else { Err(Problem::Ragged { expected, other, found }.at(row.line)) }
+        Ok(())
     }
 }

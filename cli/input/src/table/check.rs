@@ -6,6 +6,7 @@ use super::body::{Body, Lines};
 use super::column::Column;
 use super::rows::Row;
 use super::totals::{Entry, Label, Search};
+use super::widths::Widths;
 use super::{is_null, value};
 use crate::keys::Keys;
 use crate::{Error, Options, Problem, Totals};
@@ -21,6 +22,7 @@ pub(super) struct Checked {
 pub(super) struct Check<'a> {
     /// Returns the rows, except those on the given lines.
     pub(super) body: &'a dyn Fn(&[u64]) -> Body,
+    pub(super) header: &'a [String],
     pub(super) columns: &'a [Column],
     pub(super) key: Option<usize>,
     pub(super) options: &'a Options,
@@ -31,6 +33,8 @@ struct Pass {
     body: Body,
     columns: Vec<Column>,
     keys: Keys,
+    /// `None` with `--ragged`.
+    widths: Option<Widths>,
     records: u64,
     /// Rows such as `Total`, which are never data unless the user says so.
     labelled: usize,
@@ -54,6 +58,9 @@ impl Check<'_> {
         if let Some(error) = pass.error {
             return Err(error);
         }
+        if let Some(widths) = &pass.widths {
+            widths.finish(warnings)?;
+        }
         warnings.extend(pass.body.warnings());
         let skipped: Lines = totals.iter().copied().collect();
         warnings.extend(skipped.skipped("a total or a footer; --totals keep overrides this"));
@@ -63,7 +70,8 @@ impl Check<'_> {
 
     fn read(&self, totals: &[u64], mut search: Option<&mut Search>) -> Result<Pass, Error> {
         let (body, columns, keys) = ((self.body)(totals), self.columns.to_vec(), Keys::default());
-        let mut pass = Pass { body, columns, keys, records: 0, labelled: 0, error: None };
+        let widths = (!self.options.ragged).then(|| Widths::new(self.header));
+        let mut pass = Pass { body, columns, keys, widths, records: 0, labelled: 0, error: None };
         let (mut row, mut entry, mut discarded) = (Row::default(), Entry::default(), self.columns.to_vec());
         while pass.body.read(&mut row).map_err(|error| pass.error.take().unwrap_or(error))? {
             let label = if search.is_some() { Label::of(&row) } else { Label::None };
@@ -74,7 +82,11 @@ impl Check<'_> {
             } else {
                 let invalid = self.observe(&row, &mut pass.columns, &mut entry);
                 if pass.error.is_none() {
-                    pass.error = pass.body.check_width(&row).err().or(invalid);
+                    let fits = pass
+                        .body
+                        .check_width(&row)
+                        .and_then(|()| pass.widths.as_mut().map_or(Ok(()), |widths| widths.add(&row)));
+                    pass.error = fits.err().or(invalid);
                 }
                 if let Some(index) = self.key {
                     pass.keys.add(value::without_formula(row.trimmed(index)).as_bytes(), row.line);

@@ -282,7 +282,8 @@ impl Column {
         let (name, mark) = (&self.name, self.mark(marks)?);
         if self.ambiguous.any() && !self.uses(mark) && marks.given.is_none() {
             let (value, word) = (&self.ambiguous.value, ["point", "comma"][mark as usize]);
-            warnings.push(format!("column {name:?}: {value:?} is read with the decimal {word} of other columns; --decimal overrides this"));
+            let source = if marks.used[mark as usize] { "other columns" } else { "its currency" };
+            warnings.push(format!("column {name:?}: {value:?} is read with the decimal {word} of {source}; --decimal overrides this"));
         }
         if self.declared.is_none() {
             let names_date =
@@ -297,7 +298,7 @@ impl Column {
                     self.ambiguous_number(&self.other_currency, "has a different currency than earlier rows")
                 );
             }
-            if marks.delimiter == b',' && marks.used[Mark::Point as usize] && self.uses(Mark::Comma) {
+            if marks.delimiter == b',' && marks.used[Mark::Point as usize] && self.is_list() {
                 let cause = "could be a list, because other columns have a decimal point";
                 return Err(self.ambiguous_number(&self.requires[Mark::Comma as usize], cause));
             }
@@ -322,8 +323,17 @@ impl Column {
                 mixed(&self.requires[own as usize], "--decimal".to_owned())
             }
             (Some(mark), ..) | (_, Some(mark), _) | (.., Some(mark)) => Ok(mark),
+            _ if self.has_english_amounts(marks) => Ok(Mark::Point),
             _ => Err(Problem::AmbiguousMark { column: self.name.clone(), value: value.clone() }.at(*line)),
         }
+    }
+
+    /// Whether the values are such as `£6,755`, which is no amount with three decimals.
+    fn has_english_amounts(&self, marks: &Marks) -> bool {
+        matches!(self.currency, Some("£" | "$"))
+            && marks.delimiter == b','
+            && !marks.used[Mark::Comma as usize]
+            && !self.has_fraction[Mark::Point as usize]
     }
 
     fn mismatch(&self, line: u64, text: &str, expected: &str) -> Error {

@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
+use super::first_row::{Doubt, FirstRow};
 use super::rows::{Row, Rows};
-use super::{number, value};
+use super::value::Kind;
 use crate::encoding::Text;
 use crate::error::excerpt;
 use crate::limits::SAMPLE_ROWS;
@@ -29,6 +30,8 @@ struct Shape {
     values: usize,
     /// Whether it has a value that is unlikely to be a column name.
     has_data: bool,
+    kinds: Vec<Option<Kind>>,
+    is_comment: bool,
     begins_blank: bool,
     /// Whether it is a pair such as `Shop:,Main`.
     is_caption: bool,
@@ -38,17 +41,18 @@ impl Shape {
     fn of(row: &Row) -> Shape {
         let is_year = |text: &str| matches!(text.parse(), Ok(1900..2100));
         let has_year_columns = row.values().filter(|text| is_year(text)).count() > 1;
-        let is_address = |text: &str| {
-            text.split_once('@').is_some_and(|(user, host)| !user.is_empty() && host.contains('.'))
+        let kinds: Vec<Option<Kind>> = row.fields.iter().map(|text| Kind::of(text.trim())).collect();
+        let is_data = |(text, kind): (&str, &Option<Kind>)| {
+            kind.is_some_and(|kind| kind != Kind::Text) && !(has_year_columns && is_year(text.trim()))
         };
-        let is_data =
-            |text: &str| number::is_number(text) || value::looks_like_date(text) || is_address(text);
         Shape {
             line: row.line,
             lines: 1 + row.fields.as_slice().matches(['\r', '\n']).count(),
             fields: row.fields.len(),
             values: row.values().count(),
-            has_data: row.values().any(|text| is_data(text) && !(has_year_columns && is_year(text))),
+            has_data: row.fields.iter().zip(&kinds).any(is_data),
+            kinds,
+            is_comment: row.trimmed(0).starts_with('#'),
             begins_blank: row.trimmed(0).is_empty(),
             is_caption: row.values().map(|text| text.ends_with(':')).eq([true, false]),
         }
@@ -77,8 +81,8 @@ pub(super) fn detect(
     if !options.names.is_empty() {
         return Ok(Layout { delimiter, header_line: 0, header: options.names.clone() });
     }
-    let header_line = match options.header_line {
-        Some(line) => line,
+    let (header_line, doubt) = match options.header_line {
+        Some(line) => (line, None),
         None => {
             let (shapes, outcome) = sample(rows(delimiter));
             outcome?;
@@ -98,6 +102,20 @@ pub(super) fn detect(
     }
     if row.fields.len() == 1 && options.delimiter.is_none() {
         warnings.push("found only one column; if there are more, pass --delimiter".to_owned());
+    }
+    match doubt.map_or(FirstRow::Header, |doubt| doubt.resolve(&row)) {
+        FirstRow::Header => {}
+        FirstRow::Unclear => {
+            return Err(Problem::Header("it contains a number, a date or an email address").at(header_line));
+        }
+        FirstRow::Data => {
+            warnings.push(format!(
+                "line {header_line} is read as data, and the columns are named column_1 and so on; --names or --header-line \
+                 overrides this"
+            ));
+            let header = (1..=row.fields.len()).map(|number| format!("column_{number}")).collect();
+            return Ok(Layout { delimiter, header_line: header_line - 1, header });
+        }
     }
     Ok(Layout {
         delimiter,
@@ -141,7 +159,7 @@ fn sample(mut rows: Rows) -> (Vec<Shape>, Result<(), Error>) {
     (shapes, Ok(()))
 }
 
-/// The delimiter that splits the most lines. Those with the most common number of fields count twice.
+/// The delimiter that splits the most lines. Those with the most common number of fields count twice. Only far more fields break a tie.
 fn find_delimiter(rows: &impl Fn(u8) -> Rows) -> Result<u8, Error> {
     let mut candidates = Vec::new();
     for delimiter in DELIMITERS {
@@ -158,21 +176,24 @@ fn find_delimiter(rows: &impl Fn(u8) -> Rows) -> Result<u8, Error> {
                 split().map(lines).sum::<usize>() + even.unwrap_or(0),
                 delimiter,
                 shapes[first].line,
+                shapes[first].fields,
             ));
         }
     }
-    candidates.sort_by_key(|(score, ..)| Reverse(*score));
+    candidates.sort_by_key(|(score, delimiter, _, fields)| Reverse((*score, *delimiter == b'\t', *fields)));
     match candidates[..] {
-        [(best, one, line), (second, other, _), ..] if best == second && one != b'\t' => {
+        [(best, one, line, more), (second, other, _, fewer), ..]
+            if best == second && one != b'\t' && more < 4 * fewer =>
+        {
             Err(Problem::Delimiter(one.into(), other.into()).at(line))
         }
-        [(_, delimiter, _), ..] => Ok(delimiter),
+        [(_, delimiter, ..), ..] => Ok(delimiter),
         [] => Ok(b','),
     }
 }
 
-/// The line of the first row that is not a title.
-fn find_header(shapes: &[Shape]) -> Result<u64, Error> {
+/// The line of the first row that is not a title, and its surroundings if it may be data.
+fn find_header(shapes: &[Shape]) -> Result<(u64, Option<Doubt>), Error> {
     let index = (0..shapes.len())
         .find(|index| !is_title(&shapes[*index], &shapes[index + 1..]))
         .ok_or(Error::Empty)?;
@@ -181,9 +202,12 @@ fn find_header(shapes: &[Shape]) -> Result<u64, Error> {
     let is_fuller = |other: &Shape| other.values > names && !other.has_data;
     // In a table of text, nothing but an empty line distinguishes a title from an incomplete header.
     let follows_title = index > 0 && shapes[index - 1].line + 1 == header.line;
-    let doubt = if header.has_data {
-        "it contains a number, a date or an email address"
-    } else if below
+    if header.has_data {
+        let has_titles = shapes[..index].iter().any(|title| !title.is_comment);
+        let doubt = Doubt::new(below.iter().map(|other| &other.kinds[..]), has_titles);
+        return Ok((header.line, Some(doubt)));
+    }
+    let doubt = if below
         .iter()
         .find(|other| other.values > names)
         .is_some_and(|other| is_fuller(other) && other.fields <= header.fields)
@@ -195,7 +219,7 @@ fn find_header(shapes: &[Shape]) -> Result<u64, Error> {
     {
         "the line above it could be the header too"
     } else {
-        return Ok(header.line);
+        return Ok((header.line, None));
     };
     Err(Problem::Header(doubt).at(header.line))
 }
@@ -209,7 +233,12 @@ fn is_title(shape: &Shape, below: &[Shape]) -> bool {
     let mut values: Vec<usize> = below.iter().map(|other| other.values).collect();
     values.sort_unstable();
     let is_sparse = values.get(values.len() / 2).is_some_and(|median| shape.values * 2 <= *median);
+    // A comma in a title can make it wider than the table.
+    let is_wider = matches!(below, [header, first, ..] if !header.has_data && first.has_data)
+        && below.iter().all(|other| other.fields == below[0].fields && other.fields < shape.values);
     is_sparse
+        || is_wider
+        || (shape.values == 1 && below.first().is_some_and(|next| next.values > 2 && !next.has_data))
         || (shape.is_caption && !below.is_empty())
         || (shape.values <= 2
             && below.last().is_some_and(|last| last.fields > shape.fields)

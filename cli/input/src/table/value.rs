@@ -2,7 +2,7 @@
 
 use jiff::fmt::strtime;
 
-use super::number::Number;
+use super::number::{self, Number};
 use crate::Mark;
 
 /// These are null, except in a text column: `NA` is also Namibia.
@@ -45,6 +45,35 @@ impl Type {
             Type::Date(format) => write_string(&iso_date(trimmed, format)?, json),
         }
         Some(())
+    }
+}
+
+/// What a single value looks like.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    Number,
+    Date,
+    Address,
+    Text,
+}
+
+impl Kind {
+    /// Returns `None` for an empty field or a placeholder.
+    pub(super) fn of(text: &str) -> Option<Kind> {
+        let is_address = |(user, host): (&str, &str)| !user.is_empty() && host.contains('.');
+        Some(match text {
+            _ if text.is_empty() || is_placeholder(text) => return None,
+            _ if number::is_number(text) => Kind::Number,
+            _ if text.contains(|letter: char| letter.is_ascii_digit()) && looks_like_date(text) => Kind::Date,
+            _ if text.split('/').map(|part| part.parse::<u16>().is_ok()).eq([true; 3]) => Kind::Date,
+            _ if text.split_once('@').is_some_and(is_address) => Kind::Address,
+            _ => Kind::Text,
+        })
+    }
+
+    /// Its place in a set of kinds.
+    pub(super) fn bit(self) -> u8 {
+        1 << self as u8
     }
 }
 

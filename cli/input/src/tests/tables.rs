@@ -31,6 +31,37 @@ fn layouts_need_no_flags_and_skipped_lines_are_named() {
 }
 
 #[test]
+fn uneven_rows_and_unusual_first_rows_are_accepted_if_they_have_one_reading() {
+    for (input, expected, warning) in [
+        ("a,b,c\n1,x,y\n2,z\n", "{'a':1,'b':'x','c':'y'}{'a':2,'b':'z','c':null}", "missing in line 3"),
+        ("a,b\nx\ny,1", "{'a':'x','b':null}{'a':'y','b':1}", "missing in line 2"),
+        ("a,b,c\n1,x\n2,z", "{'a':1,'b':'x','c':null}{'a':2,'b':'z','c':null}", "missing in lines 2, 3"),
+        ("a,b\n1,x\n2,y,,\n3,z,", "{'a':1,'b':'x'}{'a':2,'b':'y'}{'a':3,'b':'z'}", "line 3 has more fields"),
+        ("a,b\n# checked\n1,x", "{'a':1,'b':'x'}", "line 2: a comment"),
+        ("Sample 2,Saturday, 11 May\na,b\n1,2", "{'a':1,'b':2}", "line 1 above the header"),
+        ("a,2026-03-01\nx,5", "{'a':'x','2026-03-01':5}", ""),
+        ("a,b,7\n1,2,3", "{'a':1,'b':2,'7':3}", ""),
+        ("a,b\nx,\"£6,755\"", "{'a':'x','b':6755}", "decimal point"),
+        ("a,b\n1.5,\"-1,2\"", "{'a':1.5,'b':-1.2}", ""),
+        (
+            "9.5,2\n8,3",
+            "{'column_1':9.5,'column_2':2}{'column_1':8.0,'column_2':3}",
+            "line 1 is read as data",
+        ),
+        (
+            "a;b;c;d;e;f;g;h,i\n;;;;;;;1,5",
+            "{'a':null,'b':null,'c':null,'d':null,'e':null,'f':null,'g':null,'h,i':1.5}",
+            "",
+        ),
+        ("2026-03-01,4", "{'column_1':'2026-03-01','column_2':4}", "line 1 is read as data"),
+    ] {
+        let output = csv(input, "").expect(input);
+        assert_eq!(output.text(), expected);
+        assert!(output.warnings.contains(warning), "{input}: {}", output.warnings);
+    }
+}
+
+#[test]
 fn a_column_has_one_type() {
     for (fields, expected) in [
         ("90210|02134", "'90210'|'02134'"),
@@ -130,6 +161,14 @@ fn an_ambiguity_names_its_line_and_the_flag_that_settles_it() {
         ("a,b\nx,1\ny,2\nTotal,9", 4, "--totals keep", "9}"),
         ("a,b,c\n1,2,3\nEnd of report,,", 3, "--totals skip", "3}"),
         ("a,b\r\n\r\n\"x\r\ny\",1\r\nz", 5, "--ragged", "null}"),
+        ("a,b,c\n1,x,y\n2,z", 3, "--ragged", "'z','c':null}"),
+        ("a,b,c\nx,y,1\nz,2\n", 3, "--skip-lines 3", "'c':1}"),
+        ("a,b\nx,first\nsecond\ny,z\n", 3, "--skip-lines 3", "'z'}"),
+        ("a,b,c,d\n1,2\n", 2, "--ragged", "null}"),
+        ("x,y,z,0.5\nu,v,w,1.5", 1, "--header-line 1", "'0.5':1.5}"),
+        ("0,1,2\n7,5,6", 1, "--header-line 1", "'2':6}"),
+        ("Dose,0.5,1.0\nx,2.5,1.5", 1, "--header-line 1", "'1.0':1.5}"),
+        ("Report,2026-03-01\na,b\nx,1", 1, "--header-line 2", "'b':1}"),
         ("a,b,c\n1,x,\n2,y, z,\n", 3, "--skip-lines 3-", "'x','c':null}"),
         ("a,b\n1,x\n2,y,z\n3,w", 3, "--skip-lines 3", "'x'}{'a':3,'b':'w'}"),
         ("a,b\n1,\"x\n2,y\n", 2, "--quotes none", "'y'}"),
