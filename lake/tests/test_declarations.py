@@ -31,3 +31,11 @@ def test_a_declaration_is_advised_only_for_columns_without_one(lake):
     log = lake.load("--column", "p=decimal(9,2)", "--column", "o.m=map<string,long>")
     [advice] = [line for line in log.splitlines() if "declare its type" in line]
     assert 'column "n"' in advice and 'column "p"' in log and 'column "o.m.k"' in log
+
+
+def test_a_nested_declaration_is_stored_by_a_run_without_records(lake):
+    lake.create()
+    lake.load("--column", "customer.id=string")
+    lake.produce({"Customer": {"ID": 7}})
+    lake.load()
+    assert lake.rows("customer") == [({"id": "7"},)]

@@ -35,3 +35,21 @@ def test_exports_need_no_declarations(lake):
     lake.broker.must("produce", lake.topic, "--input", "json", stdin=json.dumps([{"Total": 0.5}], indent=2).encode())
     lake.load()
     assert lake.rows("Code", "Total", "Note") == [("90210", 5, "Two\nlines"), ("02134", 19.99, None), ("10001", None, "a, b"), (None, 0.5, None)]
+
+
+def load_csv(lake, export, *options):
+    lake.broker.must("produce", lake.topic, "--input", "csv", stdin=export.encode())
+    return lake.load(*options)
+
+
+def test_headers_and_declarations_in_another_case_share_a_column(lake):
+    lake.create()
+    declared = ["--column", "total=decimal(12,2)", "--column", "No. of items=int", "--column", "Ordr=int"]
+    log = load_csv(lake, "Order,Total,No. of items\n1,10.00,3\n2,5.00,4\n", *declared)
+    [warning] = [line for line in log.splitlines() if "matches no field" in line]
+    assert "'Ordr'" in warning and "the nearest name is 'Order'" in warning
+    load_csv(lake, "order,TOTAL,no. of items\n3,7.00,5\n")
+    assert lake.rows("Order", "total", "No_ of items") == [(1, 10, 3), (2, 5, 4), (3, 7, 5)]
+    assert (lake.types()["total"], lake.types()["No_ of items"]) == ("decimal(12, 2)", "int")
+    assert "the nearest name is 'total'" in lake.load("--column", "ORDER=int", "--column", "Totals=int")
+    assert lake.types()["Order"] == "int"

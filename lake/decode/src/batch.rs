@@ -15,6 +15,7 @@ use iceberg::spec::Schema;
 use crate::limits::cells_max;
 use crate::parsed::Parsed;
 use crate::source::{self, Source, field, is_source_column};
+use crate::unchanged::Unchanged;
 use crate::value::Value;
 use nested::{Filling, StructColumns};
 pub use rest::{find_unfit, refit};
@@ -30,9 +31,12 @@ pub struct Rows {
     pub needs_columns: bool,
     /// The number of rows with a value in `_rest`.
     pub rest_rows: usize,
+    /// The fields that hold Debezium's placeholder, ordered by row.
+    pub unchanged: Vec<Unchanged>,
 }
 
-pub(crate) fn build(parsed: &Parsed, schema: &Schema) -> iceberg::Result<Rows> {
+/// Returns `None` as soon as a name differs from that of a column only in case, unless the rows have been respelled.
+pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> iceberg::Result<Option<Rows>> {
     rest_position(schema)?;
     let (rows, all, mut filling) = (&parsed.rows, schema.as_struct().fields(), Filling::default());
     let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
@@ -41,6 +45,9 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema) -> iceberg::Result<Rows> {
     for row in rows {
         filling.cells_left = cells_max(row.bytes);
         let mut inexact = columns.append(&row.members, parsed.shape_of(row), &mut filling);
+        if filling.has_other_case && !is_respelled {
+            return Ok(None);
+        }
         row.source.add_inexact(&mut inexact);
         rest.append_option((!inexact.is_empty()).then(|| Value::Object(inexact).to_json()));
     }
@@ -55,7 +62,12 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema) -> iceberg::Result<Rows> {
     });
     let batch = RecordBatch::try_new(arrow.clone(), arrays.collect::<Result<_, _>>()?)?;
     let Filling { has_unfit, needs_columns, .. } = filling;
-    Ok(Rows { batch, has_unfit, needs_columns, rest_rows: rest.len() - rest.null_count() })
+    let unchanged = rows
+        .iter()
+        .enumerate()
+        .flat_map(|(row, of)| of.unchanged.iter().map(move |field| Unchanged { row, field: field.clone() }));
+    let rest_rows = rest.len() - rest.null_count();
+    Ok(Some(Rows { batch, has_unfit, needs_columns, rest_rows, unchanged: unchanged.collect() }))
 }
 
 fn rest_position(schema: &Schema) -> iceberg::Result<usize> {

@@ -11,7 +11,7 @@ use crate::number::PRECISION_MAX;
 use crate::shape::Shape;
 use crate::time::{MICROSECOND, MILLISECOND, NANOSECOND, SECOND, TimeKind};
 
-/// A declared column. It is parsed from `NAME=TYPE`, in which dots separate the names of nested fields.
+/// A declared column. It is parsed from `NAME=TYPE`, in which dots may separate the names of nested fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
     name: String,
@@ -71,8 +71,12 @@ impl FromStr for Column {
 
     fn from_str(text: &str) -> Result<Column, ColumnError> {
         let (name, declared) = text.rsplit_once('=').ok_or(ColumnError::Syntax)?;
-        let path = split_path(name.trim());
+        let mut path = split_path(name.trim());
+        // As in `Amt.`, these dots separate nothing.
         if path.iter().any(String::is_empty) {
+            path = vec![path.join(".")];
+        }
+        if path[0].is_empty() {
             return Err(ColumnError::Syntax);
         }
         let depth = path.len() + declared.matches('<').count();

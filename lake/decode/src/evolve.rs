@@ -119,10 +119,8 @@ pub(crate) fn evolve(
             parsed.declared.iter().for_each(|column| row.declare(&column.path, column, &mut progress));
         }
         Evidence::Schemas => {
-            for (position, shape) in parsed.shapes.iter().enumerate() {
-                if let Shape::Struct(fields) = shape
-                    && !parsed.shapes[..position].contains(shape)
-                {
+            for shape in &parsed.shapes {
+                if let Shape::Struct(fields) = shape {
                     row.follow(fields, &mut progress);
                 }
             }

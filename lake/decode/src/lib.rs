@@ -20,11 +20,13 @@ mod limits;
 mod names;
 mod number;
 mod parsed;
+mod paths;
 mod payloads;
 mod protobuf;
 mod registry;
 mod shape;
 mod source;
+mod spellings;
 mod stored;
 #[cfg(test)]
 mod tests;

@@ -128,6 +128,7 @@ impl Name {
 pub(crate) struct ColumnIndex {
     by_text: HashMap<Box<str>, (usize, Option<Tag>)>,
     by_tag: HashMap<Tag, usize>,
+    by_lower_case: HashMap<String, Box<str>>,
     /// By the position of their field's first column.
     pub(crate) siblings: BTreeMap<usize, Vec<usize>>,
 }
@@ -140,10 +141,14 @@ impl ColumnIndex {
     }
 
     pub(crate) fn insert(&mut self, column: &NestedField, position: usize) {
-        let name = Name::of_column(column);
+        self.insert_name(Name::of_column(column), position);
+    }
+
+    pub(crate) fn insert_name(&mut self, name: Name, position: usize) {
         if let Some(first) = self.find(&name) {
             return self.siblings.entry(first).or_default().push(position);
         }
+        self.by_lower_case.entry(name.text.to_lowercase()).or_insert_with(|| name.text.clone());
         let Name { text, tag, .. } = name;
         if let Some(tag) = &tag {
             self.by_tag.insert(tag.clone(), position);
@@ -170,6 +175,12 @@ impl ColumnIndex {
             let is_other = tag.as_ref().zip(name.tag.as_ref()).is_some_and(|(a, b)| a.message == b.message);
             (!is_other).then_some(*position)
         })
+    }
+
+    /// The first column whose field's name equals this one if case is ignored.
+    pub(crate) fn find_other_case(&self, name: &Name) -> Option<usize> {
+        let text = self.by_lower_case.get(&name.text.to_lowercase())?.clone();
+        self.find(&Name { text, aliases: Vec::new(), tag: name.tag.clone() })
     }
 }
 

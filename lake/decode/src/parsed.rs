@@ -15,7 +15,7 @@ use crate::key::Key;
 use crate::names::Name;
 use crate::shape::Shape;
 use crate::source::Source;
-use crate::unchanged::Unchanged;
+use crate::spellings::{Learn, Spellings};
 use crate::undecodable::Cause;
 use crate::value::Members;
 
@@ -45,7 +45,7 @@ pub struct Change {
     pub row: Option<usize>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Row {
     pub(crate) source: Source,
     pub(crate) members: Members,
@@ -70,6 +70,8 @@ pub struct Parsed {
     /// The writers' schemas of the rows.
     pub(crate) shapes: Vec<Shape>,
     pub(crate) declared: Vec<Column>,
+    /// Whether [`Parsed::postpone_ambiguous`] has removed a declaration.
+    pub has_postponed: bool,
 }
 
 impl Parsed {
@@ -78,13 +80,50 @@ impl Parsed {
         self.rows.len()
     }
 
-    /// The fields that hold Debezium's placeholder, ordered by row.
-    pub fn unchanged(&self) -> Vec<Unchanged> {
-        let rows = self.rows.iter().enumerate();
-        rows.flat_map(|(row, of)| {
-            of.unchanged.iter().map(move |field| Unchanged { row, field: field.clone() })
-        })
-        .collect()
+    /// Whether a field holds Debezium's placeholder.
+    pub fn has_unchanged(&self) -> bool {
+        self.rows.iter().any(|row| !row.unchanged.is_empty())
+    }
+
+    /// The same rows with the spellings of a table's columns.
+    fn respelled(&self, schema: &Schema, learn: Learn) -> Parsed {
+        let (shapes, rows) = Spellings::of(schema).respell(&self.shapes, &self.rows, learn);
+        Parsed { shapes, rows, ..Parsed::default() }
+    }
+
+    /// Each writer's schema once, and no rows.
+    fn only_shapes(&self) -> Parsed {
+        let shapes = self.shapes.iter().enumerate().filter(|(at, shape)| !self.shapes[..*at].contains(shape));
+        Parsed { shapes: shapes.map(|(_, shape)| shape.clone()).collect(), ..Parsed::default() }
+    }
+
+    /// The names in a table and in these records.
+    fn spellings(&self, schema: &Schema) -> Spellings {
+        let mut spellings = Spellings::of(schema);
+        if !self.declared.is_empty() {
+            spellings.respell(&self.shapes, &self.rows, Learn::All);
+        }
+        spellings
+    }
+
+    fn declarations(&self, schema: &Schema) -> Vec<Column> {
+        self.spellings(schema).resolve(&self.declared)
+    }
+
+    /// Removes the declarations that only records can explain: `a.b` may be a nested field, or a name with a dot.
+    pub fn postpone_ambiguous(&mut self, schema: &Schema) {
+        let spellings = self.spellings(schema);
+        let is_ambiguous =
+            |column: &mut Column| column.path.len() > 1 && spellings.find(&column.path).is_none();
+        for column in self.declared.extract_if(.., is_ambiguous) {
+            tracing::info!("the declaration of '{}' is applied when the next row arrives", column.name());
+            self.has_postponed = true;
+        }
+    }
+
+    /// A warning for each declaration that matches no field of these records, or of the table before it was applied.
+    pub fn unmatched_declarations(&self, schema: &Schema) -> Vec<String> {
+        self.spellings(schema).unmatched(&self.declared, !self.rows.is_empty())
     }
 
     pub(crate) fn shape_of(&self, row: &Row) -> Option<&Shape> {
@@ -102,7 +141,7 @@ impl Parsed {
         partitioning: &BTreeSet<i32>,
         is_all_null: impl Fn(&str) -> bool,
     ) -> Result<(), DeclarationError> {
-        self.declared
+        self.declarations(schema)
             .iter()
             .try_for_each(|column| declarations::check(column, schema, partitioning, &is_all_null))
     }
@@ -114,7 +153,13 @@ impl Parsed {
         schema: &Schema,
         constraints: &Constraints,
     ) -> Option<Evolution> {
-        evolve::evolve(self, evidence, schema, constraints)
+        let respelled = match evidence {
+            Evidence::Declarations => Parsed { declared: self.declarations(schema), ..Parsed::default() },
+            Evidence::Schemas if self.shapes.is_empty() => return None,
+            Evidence::Schemas => self.only_shapes().respelled(schema, Learn::WithValues),
+            Evidence::Values => self.respelled(schema, Learn::WithValues),
+        };
+        evolve::evolve(&respelled, evidence, schema, constraints)
     }
 
     /// The rows in the columns of `schema`, with the Arrow types and field ids of `iceberg::arrow::schema_to_arrow_schema`.
@@ -122,6 +167,10 @@ impl Parsed {
     /// # Errors
     /// No record causes an error. It fails only if another program has changed a source column, or added a required column.
     pub fn to_batch(&self, schema: &Schema) -> iceberg::Result<Rows> {
-        batch::build(self, schema)
+        if let Some(rows) = batch::build(self, schema, false)? {
+            return Ok(rows);
+        }
+        let rows = batch::build(&self.respelled(schema, Learn::Nothing), schema, true)?;
+        Ok(rows.expect("invariant: respelled rows are always built"))
     }
 }

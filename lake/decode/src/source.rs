@@ -56,7 +56,7 @@ pub(crate) fn is_source_column(column: &NestedField) -> bool {
 }
 
 /// Where a row came from.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Source {
     pub(crate) partition: i32,
     pub(crate) offset: i64,

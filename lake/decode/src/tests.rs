@@ -7,6 +7,7 @@ mod json;
 mod keys;
 mod lossless;
 mod mock;
+mod names;
 mod protobuf;
 mod registry;
 mod types;

@@ -76,11 +76,6 @@ impl Effect {
         let keys = parsed.changes.first().map_or([raw; 3], |change| {
             [!key_hash(Some(&change.decoded.identity)), raw, key_hash(Some(&change.key))]
         });
-        Effect {
-            key: keys[0],
-            keys,
-            writes_row: parsed.row_count() > 0,
-            is_partial: !parsed.unchanged().is_empty(),
-        }
+        Effect { key: keys[0], keys, writes_row: parsed.row_count() > 0, is_partial: parsed.has_unchanged() }
     }
 }

@@ -106,7 +106,7 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
                     Some(gap),
                 )
             } else {
-                writer.declare(&job.decoder.parse(&[]).await).await?;
+                declare(job, &mut writer, &logs).await?;
                 job.counters.collect(&mut writer);
                 return Ok((writer, topic));
             };
@@ -121,6 +121,19 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         let progress = Progress { topic_id: topic.id.clone(), offsets, ..old.clone() };
         writer.adopt(progress, gap.map(|gap| gap.to_string())).await?;
     }
+}
+
+/// Applies the declarations before any record is read, except those that the first records are going to explain.
+async fn declare(job: &Job, writer: &mut Writer, logs: &Ranges) -> Result<(), Error> {
+    let mut declarations = job.decoder.parse(&[]).await;
+    let is_behind = logs.iter().any(|(&partition, log)| writer.progress().offset(partition) < log.end);
+    if !is_behind && writer.version().totals().rows > 0 {
+        writer.warn_of_unmatched(&declarations);
+    }
+    if is_behind || !job.options.exit_at_end {
+        declarations.postpone_ambiguous(writer.version().metadata.current_schema());
+    }
+    Ok(writer.declare(&declarations).await?)
 }
 
 /// The offsets at which the table continues in a topic that has been replaced, and the gap that this leaves.

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arrow_array::RecordBatch;
 use caudal_lake_decode::{Mode, Parsed, Registry, Unchanged, initial_schema};
+use iceberg::spec::SchemaRef;
 
 use crate::dead_letters::{self, ErrorTable};
 use crate::deletes::DeleteCache;
@@ -139,6 +140,8 @@ pub struct Writer {
     inexact: BTreeSet<i32>,
     has_warned_of_size: bool,
     has_declared: bool,
+    /// The schema before this writer's declarations, until they have been compared with records.
+    undeclared: Option<SchemaRef>,
     cleaners: [Cleaner; 2],
     maintenance: bool,
     /// The partitioning that the table receives before its next rows.
@@ -171,6 +174,7 @@ impl Writer {
             retried: None,
             topic_id: table.progress.topic_id.clone(),
             rewrites: table.progress.rewrites,
+            undeclared: Some(table.schema().clone()),
             table,
             keys: KeyCache::new(lake.cached_keys.clone(), mode, registry),
             pass: None,
@@ -290,7 +294,7 @@ impl Writer {
                 change.row.map(|row| row as u32),
             )
         });
-        let unchanged = parsed.unchanged();
+        let unchanged = rows.unchanged;
         buffer.bytes += rows.batch.get_array_memory_size() + CHANGE_BYTES * (changes.len() + unchanged.len());
         if let Some(KeyState { pass: Some(offsets), .. }) = &mut self.pass {
             offsets.insert(partition, next);

@@ -24,6 +24,8 @@ pub(super) struct Filling {
     pub(super) cells_left: usize,
     pub(super) has_unfit: bool,
     pub(super) needs_columns: bool,
+    /// A name has no column, but another spelling of it has one.
+    pub(super) has_other_case: bool,
 }
 
 impl Filling {
@@ -92,6 +94,7 @@ impl StructColumns {
             let Some(first) = self.index.find(name) else {
                 is_exact &= filling.omit(value);
                 filling.needs_columns |= !value.is_empty();
+                filling.has_other_case |= *value != Value::Null && self.index.find_other_case(name).is_some();
                 continue;
             };
             let shape = shape.filter(|_| self.needs_choice[first]).and_then(|shape| shape.field(&name.text));

@@ -104,7 +104,7 @@ fn placeholders_of_every_type_are_reported_unless_rows_are_appended() {
         for (mode, value) in
             [(Mode::Debezium, &event), (Mode::Upsert, &typed), (Mode::Upsert, &row), (Mode::Append, &row)]
         {
-            let found = table(mode).load_records(&[keyed("k", Some(value.clone()))]).parsed.unchanged();
+            let found = table(mode).load_records(&[keyed("k", Some(value.clone()))]).rows.unchanged;
             assert_eq!(found.len(), usize::from(is_placeholder && mode != Mode::Append), "{mode:?} {value}");
         }
     }

@@ -142,16 +142,7 @@ fn a_declared_column_converts_what_it_can_hold_exactly() {
 #[test]
 fn invalid_declarations_are_rejected() {
     let too_deep = format!("a={}long{}", "list<".repeat(16), ">".repeat(16));
-    for text in [
-        "a",
-        "=long",
-        "a..b=long",
-        "a=text",
-        "a=map<long,long>",
-        "a=decimal(39,0)",
-        "a=decimal(2,3)",
-        &too_deep,
-    ] {
+    for text in ["a", "=long", "a=text", "a=map<long,long>", "a=decimal(39,0)", "a=decimal(2,3)", &too_deep] {
         assert!(text.parse::<Column>().is_err(), "{text}");
     }
 }

@@ -74,6 +74,17 @@ enum Json {
 const NULL: Json = Json::Literal(Value::Null);
 
 impl Json {
+    /// Within a value that is kept as a whole, a name may have the spelling of its column.
+    fn folded(&self) -> Json {
+        match self {
+            Json::Object(members) => Json::Object(
+                members.iter().map(|(name, value)| (name.to_lowercase(), value.folded())).collect(),
+            ),
+            Json::List(elements) => Json::List(elements.iter().map(Json::folded).collect()),
+            scalar => scalar.clone(),
+        }
+    }
+
     fn parse(text: &str) -> Json {
         match text.as_bytes()[0] {
             b'{' => {
@@ -162,7 +173,7 @@ fn is_exact(value: &Json, column: &Type, cell: &Value) -> bool {
             true
         }
         (_, Type::Primitive(PrimitiveType::String), Value::String(text)) => {
-            serde_json::from_str::<&RawValue>(text).is_ok() && Json::parse(text) == *value
+            serde_json::from_str::<&RawValue>(text).is_ok() && Json::parse(text).folded() == value.folded()
         }
         _ => false,
     }
@@ -177,6 +188,17 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
         };
     let payload = fields.fields().iter().filter(|field| field.id > field::REST);
     let columns: Vec<(String, _)> = payload.map(|field| (source(field), field)).collect();
+    // Only `a` and `A` differ in nothing but case.
+    let has_column = |name: &str| columns.iter().any(|(other, _)| other == name);
+    let respelled = |(name, value): &(String, Json)| {
+        let other = if name == "a" { "A" } else { "a" };
+        let takes_other = name.eq_ignore_ascii_case(other)
+            && !has_column(name)
+            && has_column(other)
+            && members.iter().all(|(name, _)| name != other);
+        (if takes_other { other } else { name.as_str() }.to_owned(), value.clone())
+    };
+    let members = &Vec::from_iter(members.iter().map(respelled))[..];
     let names = members.iter().chain(rest).map(|(name, _)| name).chain(columns.iter().map(|(name, _)| name));
     names.collect::<BTreeSet<_>>().into_iter().all(|name| {
         let named = |members: &[(String, Json)]| {
@@ -190,7 +212,7 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
         match (&named(members)[..], column, &named(rest)[..]) {
             ([], column, []) => column.is_none(),
             ([value], Some((column, cell)), []) => is_exact(value, column, cell),
-            (values, _, rest) if values == rest => true,
+            (values, _, rest) if values.iter().map(Json::folded).eq(rest.iter().map(Json::folded)) => true,
             ([Json::Object(members)], Some((Type::Struct(fields), cell)), [Json::Object(rest)]) => {
                 is_kept(members, fields, cell, rest)
             }
@@ -225,7 +247,7 @@ proptest! {
             for (document, cells) in documents.iter().zip(&loaded.cells) {
                 prop_assert!(row_is_kept(document, &table.schema, cells), "{document} became {cells} in {}", table.columns());
             }
-            let fields = table.schema.as_struct().fields().iter().map(|column| names::Name::of_column(column).text.into());
+            let fields = table.schema.as_struct().fields().iter().map(|column| crate::names::Name::of_column(column).text.into());
             let refitted = refit(&loaded.rows.batch, &table.schema, &table.schema, &fields.collect()).unwrap();
             for (document, cells) in documents.iter().zip(table.cells(&refitted)) {
                 prop_assert!(row_is_kept(document, &table.schema, &cells), "{document} was refitted to {cells} in {}", table.columns());

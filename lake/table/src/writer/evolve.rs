@@ -56,14 +56,24 @@ impl Writer {
                 unfit.get(field).copied().unwrap_or(0) == rows
             })?;
             self.evolve(parsed, Evidence::Declarations).await?;
-            self.has_declared = true;
+            self.has_declared = !parsed.has_postponed;
         }
         Ok(())
     }
 
+    /// Warns, once, of the declarations that match no field of the table or of these records.
+    pub fn warn_of_unmatched(&mut self, parsed: &Parsed) {
+        if let Some(schema) = self.undeclared.take() {
+            parsed.unmatched_declarations(&schema).iter().for_each(|line| tracing::warn!("{line}"));
+        }
+    }
+
     /// Commits the schema that these records need, as far as that is possible, and returns their rows in it.
     pub(super) async fn rows(&mut self, parsed: &Parsed) -> Result<Rows, Error> {
-        self.declare(parsed).await?;
+        if parsed.row_count() > 0 {
+            self.warn_of_unmatched(parsed);
+            self.declare(parsed).await?;
+        }
         self.evolve(parsed, Evidence::Schemas).await?;
         let (rows, schema_id) = (parsed.to_batch(self.table.schema())?, self.table.schema().schema_id());
         if rows.needs_columns {

@@ -1,0 +1,82 @@
+//! Names in another case, and the names of declarations.
+
+use super::changes::structure;
+use super::*;
+
+#[test]
+fn a_name_in_another_case_takes_the_same_column_at_every_level() {
+    let documents = [r#"{"Total":1,"O":{"É":[{"X":1}]}}"#, r#"{"total":2.5,"o":{"é":[{"x":2},{"x":""}]}}"#];
+    for size in [1, 2] {
+        let mut table = Table::declaring(&[]);
+        let loaded = documents.chunks(size).map(|chunk| table.load(chunk)).last().unwrap();
+        assert_eq!(table.columns(), "Total=double O=struct<É=list<struct<X=long>>>");
+        let rest = r#"{"O":{"É":[{"X":2},{"X":""}]}}"#;
+        let expected = json!({"Total": 2.5, "O": {"É": [{"X": 2}, {"X": null}]}, "_rest": rest});
+        assert_eq!(loaded.payload().as_array().unwrap().last().unwrap(), &expected);
+    }
+}
+
+#[test]
+fn two_spellings_in_one_record_are_two_fields_from_then_on() {
+    let mut table = Table::declaring(&[]);
+    let loaded = table.load(&[r#"{"Total":1}"#, r#"{"total":2.5}"#, r#"{"total":3,"Total":4}"#]);
+    assert_eq!(loaded.payload(), json!([{"Total": 1}, {"total_2": 2.5}, {"Total": 4, "total_2": 3.0}]));
+    // Releases 0.3.0 and 0.4.0 created the same columns if the spellings were in different records.
+    let loaded = table.load(&[r#"{"total":5}"#, r#"{"TOTAL":6}"#, r#"{"TOTAL":7,"total":8}"#]);
+    assert_eq!(loaded.payload(), json!([{"total_2": 5.0}, {"Total": 6}, {"Total": 7, "total_2": 8.0}]));
+}
+
+#[test]
+fn a_writers_schema_in_another_case_keeps_its_types_and_its_placeholders() {
+    let envelope = |name: &str, kind: &str, value: Value| {
+        let value = json!({"schema": structure(&json!({name: kind})), "payload": {name: value}});
+        Record { key: Some("k".into()), ..record(value.to_string()) }
+    };
+    let mut table = Table::new(DecodeOptions { mode: Mode::Upsert, ..DecodeOptions::default() });
+    table.load_records(&[envelope("Code", "int32", json!(1))]);
+    let placeholder = json!("__debezium_unavailable_value");
+    let loaded = table
+        .load_records(&[envelope("code", "string", json!("2")), envelope("CODE", "string", placeholder)]);
+    assert_eq!(
+        (table.columns().as_str(), &loaded.payload()[0]),
+        ("Code=int Code_2=string", &json!({"Code_2": "2"}))
+    );
+    assert_eq!(loaded.rows.unchanged[0].columns(&table.schema).len(), 2);
+}
+
+#[test]
+fn maps_and_json_text_keep_the_case_of_their_keys() {
+    let mut table = Table::declaring(&["m=map<string,long>", "j=json"]);
+    let loaded = table.load(&[r#"{"m":{"k":1},"j":{"k":1}}"#, r#"{"M":{"K":2},"J":{"K":2}}"#]);
+    assert_eq!(loaded.payload()[1], json!({"m": [["K", 2]], "j": r#"{"K":2}"#}));
+}
+
+#[test]
+fn a_declaration_finds_its_field_in_any_case_and_with_dots() {
+    let document = r#"{"Total":1,"No. of items":2,"Amt.":3,"Price":4,"Price.net":5,"O":{"a.b":6}}"#;
+    let declared =
+        ["total=int", "no. of items=int", "Amt.=int", "price.net=int", "o.a.b=int", "o.new=int", "x.y=int"];
+    let mut table = Table::declaring(&declared);
+    table.load(&[document]);
+    assert_eq!(
+        table.columns(),
+        "Total=int No_ of items=int Amt_=int Price_net=int O=struct<a_b=int new=int> x=struct<y=int> Price=long"
+    );
+    let mut table = Table::declaring(&["a=int", "A=string"]);
+    assert_eq!(table.load(&[r#"{"a":1}"#, r#"{"A":2}"#]).payload(), json!([{"a": 1}, {"A_2": "2"}]));
+}
+
+#[test]
+fn a_declaration_without_a_field_is_reported_with_the_nearest_name() {
+    let mut table = Table::declaring(&["totl=int", "refund=int", "order=int"]);
+    let parsed = table.load(&[r#"{"Order":null,"Total":1,"Refused.at":2}"#]).parsed;
+    let nearest = |schema: &Schema| {
+        Vec::from_iter(parsed.unmatched_declarations(schema).iter().map(|line| {
+            let quoted: Vec<&str> = line.split('\'').collect();
+            format!("{} {}", quoted[1], quoted[3])
+        }))
+    };
+    assert_eq!(nearest(&initial_schema()), ["totl Total", r"refund Refused\.at"]);
+    // A later run knows the columns, and a field may just be rare.
+    assert_eq!(nearest(&table.schema), ["totl Total"]);
+}
