@@ -54,6 +54,17 @@ pub(crate) fn substitute(column: &PrimitiveType, value: &Value) -> Option<Value>
     substitute.filter(|substitute| holds(column, substitute))
 }
 
+/// What a declared column stores in place of a value that it does not hold. A decimal drops only floating-point errors.
+pub(crate) fn declared_substitute(column: &PrimitiveType, value: &Value) -> Option<Value> {
+    let Decimal { scale, .. } = *column else { return substitute(column, value) };
+    let text = match coerced(column, value).as_ref().unwrap_or(value) {
+        Value::Number(text) => number::without_noise(text, scale),
+        Value::Double(double) if double.is_finite() => number::without_noise(&value.to_json(), scale),
+        _ => None,
+    };
+    text.map(|text| Value::Number(text.into()))
+}
+
 /// The latest or the earliest time for an infinite one, so that comparisons keep their results.
 fn bound(kind: TimeKind, value: &Value) -> Option<Value> {
     let is_latest = match value {

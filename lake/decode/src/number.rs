@@ -1,13 +1,20 @@
 //! Exact conversions of numbers in JSON syntax.
 
 use std::fmt::LowerExp;
+use std::ops::RangeInclusive;
 
 use num_bigint::BigInt;
 
+use crate::cell::DOUBLE_DIGITS;
 use crate::limits::DECIMAL_BYTES_MAX;
 
 /// The largest precision of an Iceberg decimal.
 pub(crate) const PRECISION_MAX: u32 = 38;
+
+/// The significant digits with which programs print an inexact double. Of the 15 of a spreadsheet, the last ones may be zeros.
+const PRINTED_DIGITS: RangeInclusive<usize> = 13..=17;
+/// A difference this many places after the last digit of a decimal is an error of floating-point arithmetic.
+const NOISE_PLACES: i64 = 6;
 
 /// A number as `digits × 10^exponent`, without leading or trailing zeros. Zero has no digits.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -62,6 +69,18 @@ pub(crate) fn rounded(text: &str, scale: u32) -> Option<String> {
     let (kept, dropped) = number.digits.split_at(kept);
     let magnitude = format!("0{kept}").parse::<u128>().ok()?.checked_add(u128::from(dropped >= "5"))?;
     Some(format!("{}{magnitude}e-{scale}", if number.is_negative { "-" } else { "" }))
+}
+
+/// The number with `scale` decimal places, if its further digits are only the error of a double, as in `19.990000000000002`.
+pub(crate) fn without_noise(text: &str, scale: u32) -> Option<String> {
+    let Scientific { digits, exponent, .. } = Scientific::parse(text)?;
+    let kept = digits.len() as i64 + exponent + i64::from(scale);
+    let dropped = digits.get(usize::try_from(kept).unwrap_or(0)..)?;
+    let run = |digit| dropped.bytes().take_while(|byte| *byte == digit).count() as i64;
+    let run = if kept < 0 { -kept } else { run(b'0').max(run(b'9')) };
+    // A subtraction can leave far fewer correct digits than a double has.
+    let is_noise = run >= NOISE_PLACES || (run > 0 && kept + run >= DOUBLE_DIGITS as i64);
+    (is_noise && PRINTED_DIGITS.contains(&digits.len())).then(|| rounded(text, scale))?
 }
 
 /// The number, if it is a whole number in the range of a long, such as `12.0`.

@@ -10,7 +10,7 @@ use arrow_schema::{ArrowError, DataType};
 use iceberg::spec::{NestedFieldRef, PrimitiveType, Type};
 
 use super::leaf::Leaf;
-use crate::cell::substitute;
+use crate::cell::{declared_substitute, substitute};
 use crate::fit::{Fit, choose};
 use crate::names::{ColumnIndex, Name, Note};
 use crate::shape::Shape;
@@ -250,11 +250,9 @@ impl Builder {
                     {
                         return is_exact;
                     }
-                    // A declared decimal is never rounded.
-                    let column = declared
-                        .column_type()
-                        .filter(|column| !matches!(column, PrimitiveType::Decimal { .. }));
-                    if column.and_then(|column| leaf.append(&substitute(&column, value)?)).is_none() {
+                    let column = declared.column_type();
+                    if column.and_then(|column| leaf.append(&declared_substitute(&column, value)?)).is_none()
+                    {
                         leaf.append(&Value::Null);
                         filling.has_unfit = true;
                     }
