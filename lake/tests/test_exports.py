@@ -53,3 +53,12 @@ def test_headers_and_declarations_in_another_case_share_a_column(lake):
     assert (lake.types()["total"], lake.types()["No_ of items"]) == ("decimal(12, 2)", "int")
     assert "the nearest name is 'total'" in lake.load("--column", "ORDER=int", "--column", "Totals=int")
     assert lake.types()["Order"] == "int"
+
+
+def test_a_column_of_dashes_takes_the_type_of_later_values(lake):
+    lake.create()
+    lake.produce({"Refund": "-", "Note": "-"}, {"Refund": "", "Note": "--"})
+    lake.load()
+    log = load_csv(lake, "Refund,Note\n2.50,late\n")
+    assert lake.rows("Refund", "Note") == [(None, "-"), (None, "--"), (2.5, "late")]
+    assert 'column "Refund": the value is only in _rest in 2 rows' in log

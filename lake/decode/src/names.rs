@@ -39,7 +39,7 @@ const JSON_NOTE: &str = "Any value, as JSON text";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Note {
     None,
-    /// The first value other than `""` determines the type.
+    /// The first value other than `""` or a dash determines the type.
     Blank,
     /// For values that no type fits, or that would exceed a limit.
     Json,

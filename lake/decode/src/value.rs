@@ -90,9 +90,9 @@ impl Value {
         }
     }
 
-    /// Whether the value says nothing about the type of its field. Many programs write `""` for a missing number.
+    /// Whether the value says nothing about the type of its field. Many programs write `""` or a dash for a missing number.
     pub(crate) fn is_blank(&self) -> bool {
-        matches!(self, Value::Text(text) if text.is_empty()) || self.is_empty()
+        matches!(self, Value::Text(text) if matches!(&**text, "" | "-" | "--" | "–" | "—")) || self.is_empty()
     }
 
     /// Compact JSON. Binary data is in Base64; dates, times and numbers that are not finite are strings.

@@ -68,7 +68,7 @@ impl Group {
         }
     }
 
-    /// Gives a column of empty strings the type of its first other values. Returns a sibling, if that takes them instead.
+    /// Gives a column of empty strings and dashes the type of its first other values. Returns a sibling, if that takes them instead.
     fn settle(
         &mut self,
         name: &Name,

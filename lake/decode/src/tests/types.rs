@@ -130,6 +130,7 @@ fn a_renamed_avro_field_keeps_its_siblings() {
 fn json_values_get_columns_in_one_chunk_and_in_several() {
     for (values, together, apart) in [
         (r#""" 19.99 5"#, "a=double", "a=double"),
+        (r#""-" "–" 5"#, "a=long", "a=long"),
         ("5 null 19.99", "a=double", "a=double"),
         (r#"5 6 "19.99""#, "a=double", "a=double"),
         (r#""" "Harbour" 1984"#, "a=string", "a=string"),
@@ -148,7 +149,14 @@ fn json_values_get_columns_in_one_chunk_and_in_several() {
             let mut table = Table::declaring(&[]);
             let unfit = documents.chunks(size).flat_map(|chunk| table.load(chunk).unfit).count();
             assert_eq!(table.columns(), expected, "{values}");
-            assert!(unfit <= values.matches(r#""""#).count(), "{values}");
+            assert!(
+                unfit
+                    <= values
+                        .split(' ')
+                        .filter(|value| [r#""""#, r#""-""#, r#""–""#].contains(value))
+                        .count(),
+                "{values}"
+            );
         }
     }
 }
