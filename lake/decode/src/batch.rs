@@ -14,7 +14,7 @@ use iceberg::spec::Schema;
 
 use crate::limits::cells_max;
 use crate::parsed::Parsed;
-use crate::source::{self, Source, field, is_source_column};
+use crate::source::{self, Source, SourceColumn, is_source_column};
 use crate::unchanged::Unchanged;
 use crate::value::Value;
 use nested::{Filling, StructColumns};
@@ -55,10 +55,12 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> ice
     let sources: Vec<&Source> = rows.iter().map(|row| &row.source).collect();
     let arrow = Arc::new(schema_to_arrow_schema(schema)?);
     let mut builders = columns.builders.into_iter();
-    let arrays = all.iter().zip(arrow.fields()).map(|(column, arrow)| match column.id {
-        field::REST => Ok(rest.clone()),
-        id if is_source_column(column) => source::column(id, arrow.data_type(), &sources),
-        _ => builders.next().expect("invariant: a builder for each payload column").finish(arrow.data_type()),
+    let arrays = all.iter().zip(arrow.fields()).map(|(column, arrow)| match SourceColumn::of(column) {
+        Some(SourceColumn::Rest) => Ok(rest.clone()),
+        Some(of) => source::column(of, arrow.data_type(), &sources),
+        None => {
+            builders.next().expect("invariant: a builder for each payload column").finish(arrow.data_type())
+        }
     });
     let batch = RecordBatch::try_new(arrow.clone(), arrays.collect::<Result<_, _>>()?)?;
     let Filling { has_unfit, needs_columns, .. } = filling;
@@ -71,6 +73,7 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> ice
 }
 
 fn rest_position(schema: &Schema) -> iceberg::Result<usize> {
-    let position = schema.as_struct().fields().iter().position(|column| column.id == field::REST);
+    let id = SourceColumn::Rest.id(schema);
+    let position = schema.as_struct().fields().iter().position(|column| column.id == id);
     position.ok_or_else(|| iceberg::Error::new(ErrorKind::DataInvalid, "the column _rest has been dropped"))
 }

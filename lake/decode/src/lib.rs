@@ -45,6 +45,6 @@ pub use key::{Key, KeyEncoding, KeyFormat, KeyReader};
 pub use names::siblings;
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};
-pub use source::{field, initial_schema};
+pub use source::{SourceColumn, initial_schema};
 pub use unchanged::Unchanged;
 pub use undecodable::Cause;

@@ -11,7 +11,7 @@ use iceberg::spec::{NestedField, NestedFieldRef, Schema};
 
 use crate::column::Declared;
 use crate::evolve::children;
-use crate::source::is_source_column;
+use crate::source::{SourceColumn, is_source_column};
 use crate::value::quoted;
 
 /// Iceberg's metadata columns, and the partition field. Engines reject a table with a top-level column of one of these names.
@@ -205,7 +205,8 @@ pub(crate) struct TakenNames(HashSet<String>);
 
 impl TakenNames {
     pub(crate) fn reserve_metadata_columns(&mut self) {
-        RESERVED.iter().for_each(|name| _ = self.insert(name));
+        let sources = SourceColumn::ALL.map(SourceColumn::name);
+        RESERVED.iter().chain(&sources).for_each(|name| _ = self.insert(name));
     }
 
     /// Returns whether the name was free.

@@ -14,20 +14,44 @@ use crate::names::Name;
 use crate::time::READABLE_MICROS;
 use crate::value::{Members, Value};
 
-/// The field ids of the columns that every table has.
-pub mod field {
+/// A column that every table has. Its number is the field id that Iceberg's libraries assign to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SourceColumn {
     /// `_src_partition`, an int.
-    pub const PARTITION: i32 = 1;
+    Partition = 1,
     /// `_src_offset`, a long.
-    pub const OFFSET: i32 = 2;
+    Offset,
     /// `_src_time`, the record's timestamp, limited to the years 1 to 9999.
-    pub const TIME: i32 = 3;
+    Time,
     /// `_src_key`, binary. In an upsert table its decoded value identifies the row.
-    pub const KEY: i32 = 4;
+    Key,
     /// `_src_headers`, a list of keys and values.
-    pub const HEADERS: i32 = 5;
+    Headers,
     /// `_rest`, a JSON object with everything that the other columns do not hold exactly.
-    pub const REST: i32 = 6;
+    Rest,
+}
+
+impl SourceColumn {
+    pub(crate) const ALL: [SourceColumn; 6] =
+        [Self::Partition, Self::Offset, Self::Time, Self::Key, Self::Headers, Self::Rest];
+
+    /// The name in a new table.
+    pub fn name(self) -> &'static str {
+        ["_src_partition", "_src_offset", "_src_time", "_src_key", "_src_headers", "_rest"][self as usize - 1]
+    }
+
+    /// The name decides, because a catalog may assign other ids. The id finds a column that another engine has renamed; no
+    /// payload column has such a low one.
+    pub(crate) fn of(column: &NestedField) -> Option<SourceColumn> {
+        let named = Self::ALL.into_iter().find(|source| source.name() == column.name);
+        named.or_else(|| Self::ALL.into_iter().find(|source| *source as i32 == column.id))
+    }
+
+    /// The field id in a table. If the column has been dropped, no column has this id.
+    pub fn id(self, schema: &Schema) -> i32 {
+        let mut columns = schema.as_struct().fields().iter();
+        columns.find(|column| Self::of(column) == Some(self)).map_or(-1, |column| column.id)
+    }
 }
 
 /// The schema of a new table. Its field ids are those that Iceberg assigns when it creates a table.
@@ -37,13 +61,16 @@ pub fn initial_schema() -> Schema {
         NestedField::optional(9, "value", PrimitiveType::Binary.into()).into(),
     ]);
     let headers = ListType::new(NestedField::list_element(7, Type::Struct(header), false).into());
+    let column = |source: SourceColumn, of: Type, is_required| {
+        NestedField::new(source as i32, source.name(), of, is_required)
+    };
     let columns = [
-        NestedField::required(field::PARTITION, "_src_partition", PrimitiveType::Int.into()),
-        NestedField::required(field::OFFSET, "_src_offset", PrimitiveType::Long.into()),
-        NestedField::required(field::TIME, "_src_time", PrimitiveType::Timestamptz.into()),
-        NestedField::optional(field::KEY, "_src_key", PrimitiveType::Binary.into()),
-        NestedField::optional(field::HEADERS, "_src_headers", Type::List(headers)),
-        NestedField::optional(field::REST, "_rest", PrimitiveType::String.into()),
+        column(SourceColumn::Partition, PrimitiveType::Int.into(), true),
+        column(SourceColumn::Offset, PrimitiveType::Long.into(), true),
+        column(SourceColumn::Time, PrimitiveType::Timestamptz.into(), true),
+        column(SourceColumn::Key, PrimitiveType::Binary.into(), false),
+        column(SourceColumn::Headers, Type::List(headers), false),
+        column(SourceColumn::Rest, PrimitiveType::String.into(), false),
     ];
     Schema::builder()
         .with_fields(columns.map(Arc::new))
@@ -52,7 +79,7 @@ pub fn initial_schema() -> Schema {
 }
 
 pub(crate) fn is_source_column(column: &NestedField) -> bool {
-    (field::PARTITION..=field::REST).contains(&column.id)
+    SourceColumn::of(column).is_some()
 }
 
 /// Where a row came from.
@@ -82,16 +109,20 @@ impl Source {
     }
 }
 
-/// The source column with this id, other than `_rest`.
-pub(crate) fn column(id: i32, data_type: &DataType, sources: &[&Source]) -> Result<ArrayRef, ArrowError> {
+/// A source column other than `_rest`.
+pub(crate) fn column(
+    of: SourceColumn,
+    data_type: &DataType,
+    sources: &[&Source],
+) -> Result<ArrayRef, ArrowError> {
     let rows = sources.iter();
-    Ok(match id {
-        field::PARTITION => Arc::new(Int32Array::from_iter_values(rows.map(|row| row.partition))),
-        field::OFFSET => Arc::new(Int64Array::from_iter_values(rows.map(|row| row.offset))),
-        field::TIME => Arc::new(
+    Ok(match of {
+        SourceColumn::Partition => Arc::new(Int32Array::from_iter_values(rows.map(|row| row.partition))),
+        SourceColumn::Offset => Arc::new(Int64Array::from_iter_values(rows.map(|row| row.offset))),
+        SourceColumn::Time => Arc::new(
             TimestampMicrosecondArray::from_iter_values(rows.map(|row| row.micros())).with_timezone_utc(),
         ),
-        field::KEY => {
+        SourceColumn::Key => {
             let mut keys = LargeBinaryBuilder::with_capacity(sources.len(), 0);
             keys.extend(rows.map(|row| row.key.as_ref()));
             Arc::new(keys.finish())

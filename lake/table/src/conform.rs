@@ -43,7 +43,8 @@ fn columns(
     let by_id: HashMap<i32, &ArrayRef> =
         from.iter().zip(arrays).filter_map(|(field, array)| Some((field_id(field)?, array))).collect();
     let column = |field: &Field| {
-        let source = field_id(field).and_then(|id| by_id.get(&id).or_else(|| by_id.get(replaced.get(&id)?)));
+        let source = field_id(field)
+            .and_then(|id| replaced.get(&id).and_then(|old| by_id.get(old)).or_else(|| by_id.get(&id)));
         source.map_or_else(
             || Ok(new_null_array(field.data_type(), rows)),
             |array| convert(array, field, replaced),

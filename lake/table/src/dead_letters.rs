@@ -21,6 +21,7 @@ use iceberg::spec::{ListType, NestedField, PrimitiveType, Schema, SchemaRef, Str
 use serde::{Deserialize, Serialize};
 
 use crate::commit::{Draft, NewFile, Update};
+use crate::conform::{Replaced, conform};
 use crate::data_file::FileWriter;
 use crate::error::Error;
 use crate::lake::Lake;
@@ -166,11 +167,24 @@ impl ErrorTable {
         let mut reader = FileReader::open(&main.store, &file.url, file.bytes, Selection::default()).await?;
         let partition = Partition::new(Layout::Unpartitioned.ensure(&mut self.table).await?, None);
         let mut writer = FileWriter::new(&self.table.store, self.table.schema(), partition)?;
+        let staged_ids = ids_in(&SCHEMA, self.table.schema());
         while let Some(batch) = reader.next().await? {
-            writer.write(&batch).await?;
+            writer.write(&conform(&batch, writer.arrow_schema(), &staged_ids)?).await?;
         }
         writer.finish().await
     }
+}
+
+/// For each field id of `schema`, that of the field with the same name in `other`. A catalog assigns the ids of an error table,
+/// but staged files have those of [`SCHEMA`].
+fn ids_in(other: &Schema, schema: &Schema) -> Replaced {
+    let names = schema.field_id_to_name_map().iter();
+    names.filter_map(|(&id, name)| Some((id, other.field_id_by_name(name)?))).collect()
+}
+
+/// For each field id of [`errors_schema`], that in an error table.
+pub(crate) fn stored_ids(errors: &Table) -> Replaced {
+    ids_in(errors.schema(), &SCHEMA)
 }
 
 pub(crate) fn errors_schema() -> Result<arrow_schema::SchemaRef, Error> {

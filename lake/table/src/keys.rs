@@ -11,7 +11,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::DataType;
 use bytes::Bytes;
-use caudal_lake_decode::{KEY_SCHEMA_HEADER, Key, KeyReader, Mode, Registry, field};
+use caudal_lake_decode::{KEY_SCHEMA_HEADER, Key, KeyReader, Mode, Registry, SourceColumn};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -23,7 +23,7 @@ use crate::error::Error;
 use crate::limits::CACHED_KEYS_MAX;
 use crate::manifests::LiveFile;
 use crate::reader::{FileReader, Selection};
-use crate::store::Store;
+use crate::table::Table;
 
 /// 96 bits of a hash with a secret key. Among 10 million keys, the probability of any collision is below 10⁻¹⁵.
 pub(crate) type KeyHash = [u32; 3];
@@ -117,7 +117,7 @@ impl KeyCache {
     /// The rows of these keys. Both are sorted.
     pub(crate) async fn locate(
         &mut self,
-        store: &Store,
+        table: &Table,
         files: &[LiveFile],
         deletes: &Deletes,
         keys: &[KeyHash],
@@ -149,7 +149,7 @@ impl KeyCache {
             if let Some((index, _)) = self.indexes.get(&file.url) {
                 search(index);
             } else {
-                let index = self.read(store, file).await?;
+                let index = self.read(table, file).await?;
                 search(&index);
                 self.keep(file, index);
             }
@@ -170,9 +170,9 @@ impl KeyCache {
         }
     }
 
-    async fn read(&self, store: &Store, file: &LiveFile) -> Result<Index, Error> {
+    async fn read(&self, table: &Table, file: &LiveFile) -> Result<Index, Error> {
         let mut index = Index::with_capacity(CACHED_KEYS_MAX.min(file.rows as usize));
-        self.scan(store, file, |row, key, bytes| index.push((self.hash(key, bytes), row, key.encoding.id)))
+        self.scan(table, file, |row, key, bytes| index.push((self.hash(key, bytes), row, key.encoding.id)))
             .await?;
         index.sort_unstable();
         Ok(index)
@@ -181,20 +181,19 @@ impl KeyCache {
     /// Visits the keys of a file with their positions.
     pub(crate) async fn scan(
         &self,
-        store: &Store,
+        table: &Table,
         file: &LiveFile,
         mut visit: impl FnMut(u32, &Key, &[u8]),
     ) -> Result<(), Error> {
-        let columns: &[i32] =
-            if self.registry.is_some() { &[field::KEY, field::HEADERS] } else { &[field::KEY] };
+        let ids = [SourceColumn::Key, SourceColumn::Headers].map(|source| source.id(table.schema()));
+        let columns = if self.registry.is_some() { &ids[..] } else { &ids[..1] };
         let selection = Selection { columns: Some(columns), rows: None };
-        let mut reader = FileReader::open(store, &file.url, file.bytes, selection).await?;
+        let mut reader = FileReader::open(&table.store, &file.url, file.bytes, selection).await?;
         let (mut decoder, mut first) = (KeyReader::new(self.mode, self.registry.clone()), 0);
         while let Some(batch) = reader.next().await? {
-            let keys = column(&batch, field::KEY)
+            let keys = column(&batch, ids[0])
                 .ok_or_else(|| Error::damaged(&file.url, "the key column is missing"))?;
-            let (keys, headers) =
-                (arrow_cast::cast(keys, &DataType::Binary)?, column(&batch, field::HEADERS));
+            let (keys, headers) = (arrow_cast::cast(keys, &DataType::Binary)?, column(&batch, ids[1]));
             for (row, key) in keys.as_binary::<i32>().iter().enumerate() {
                 let Some(key) = key else { continue };
                 let header = headers.and_then(|headers| schema_header(headers, row));

@@ -3,10 +3,10 @@
 mod split;
 mod time;
 
-use caudal_lake_decode::field;
+use caudal_lake_decode::SourceColumn;
 use iceberg::spec::{
-    Literal, PartitionSpec, PrimitiveLiteral, Struct, TableMetadata, Transform, UnboundPartitionField,
-    UnboundPartitionSpec,
+    Literal, PartitionSpec, PrimitiveLiteral, Schema, Struct, TableMetadata, Transform,
+    UnboundPartitionField, UnboundPartitionSpec,
 };
 
 use crate::error::Error;
@@ -18,8 +18,11 @@ use time::Unit;
 
 /// Iceberg numbers partition fields from here.
 const FIRST_FIELD_ID: i32 = 1000;
+
 /// The first partition field of an upsert table.
-const BY_SOURCE: (i32, Transform) = (field::PARTITION, Transform::Identity);
+fn source_field(schema: &Schema) -> (i32, Transform) {
+    (SourceColumn::Partition.id(schema), Transform::Identity)
+}
 
 /// A partition spec of caudal-lake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,18 +64,20 @@ impl Partition {
 
 impl Layout {
     /// The source column and the transform of each partition field.
-    fn fields(self) -> Vec<(i32, Transform)> {
+    fn fields(self, schema: &Schema) -> Vec<(i32, Transform)> {
         match self {
             Layout::Unpartitioned => Vec::new(),
-            Layout::Day => vec![(field::TIME, Transform::Day)],
-            Layout::Source => vec![BY_SOURCE],
+            Layout::Day => vec![(SourceColumn::Time.id(schema), Transform::Day)],
+            Layout::Source => vec![source_field(schema)],
             Layout::Time { by_source: false, column, unit } => vec![(column, unit.transform())],
-            Layout::Time { by_source: true, column, unit } => vec![BY_SOURCE, (column, unit.transform())],
+            Layout::Time { by_source: true, column, unit } => {
+                vec![source_field(schema), (column, unit.transform())]
+            }
         }
     }
 
-    fn matches(self, spec: &PartitionSpec) -> bool {
-        spec.fields().iter().map(|field| (field.source_id, field.transform)).eq(self.fields())
+    fn matches(self, spec: &PartitionSpec, schema: &Schema) -> bool {
+        spec.fields().iter().map(|field| (field.source_id, field.transform)).eq(self.fields(schema))
     }
 
     /// The layout for new rows: the table's default spec, if caudal-lake can write it.
@@ -82,14 +87,14 @@ impl Layout {
         let Some(column) = spec.fields().last().map(|field| field.source_id) else { return standard };
         let mut layouts =
             [standard].into_iter().chain(Unit::ALL.map(|unit| Layout::Time { by_source, column, unit }));
-        layouts.find(|layout| layout.matches(spec)).unwrap_or(standard)
+        layouts.find(|layout| layout.matches(spec, table.schema())).unwrap_or(standard)
     }
 
     /// The column and the unit, if this layout partitions by time.
-    fn time(self) -> Option<(i32, Unit)> {
+    fn time(self, schema: &Schema) -> Option<(i32, Unit)> {
         match self {
             Layout::Unpartitioned | Layout::Source => None,
-            Layout::Day => Some((field::TIME, Unit::Day)),
+            Layout::Day => Some((SourceColumn::Time.id(schema), Unit::Day)),
             Layout::Time { column, unit, .. } => Some((column, unit)),
         }
     }
@@ -108,9 +113,13 @@ impl Layout {
     }
 
     /// The spec for a new table, or for an existing one. Its fields have ids, since a catalog would reuse those of other specs.
-    pub(crate) fn new_spec(self, table: Option<&TableMetadata>) -> Result<UnboundPartitionSpec, Error> {
+    pub(crate) fn new_spec(
+        self,
+        schema: &Schema,
+        table: Option<&TableMetadata>,
+    ) -> Result<UnboundPartitionSpec, Error> {
         let mut last_id = table.map_or(FIRST_FIELD_ID - 1, TableMetadata::last_partition_id);
-        let fields = self.fields().into_iter().map(|(source_id, transform)| {
+        let fields = self.fields(schema).into_iter().map(|(source_id, transform)| {
             let specs = table.into_iter().flat_map(|table| table.partition_specs_iter());
             let mut known = specs.flat_map(|spec| spec.fields());
             if let Some(known) =
@@ -119,9 +128,9 @@ impl Layout {
                 return known.clone().into_unbound();
             }
             last_id += 1;
-            let name = match (source_id, transform) {
-                (field::PARTITION, _) => "_src_partition".to_owned(),
-                (field::TIME, Transform::Day) => "_src_time_day".to_owned(),
+            let name = match transform {
+                Transform::Identity => "_src_partition".to_owned(),
+                Transform::Day if source_id == SourceColumn::Time.id(schema) => "_src_time_day".to_owned(),
                 // The usual `COLUMN_day` could collide with a field of a later record, or be invalid in Avro.
                 _ => format!("_partition_{transform}_{last_id}"),
             };
@@ -135,7 +144,7 @@ impl Layout {
         table
             .metadata()
             .partition_specs_iter()
-            .filter(|spec| self.matches(spec))
+            .filter(|spec| self.matches(spec, table.schema()))
             .map(|spec| spec.spec_id())
             .min()
     }
@@ -146,14 +155,14 @@ impl Layout {
             if let Some(id) = self.find(table) {
                 return Ok(id);
             }
-            let spec = self.new_spec(Some(table.metadata()))?;
+            let spec = self.new_spec(table.schema(), Some(table.metadata()))?;
             table.alter(table.next_metadata().add_partition_spec(spec)?).await?;
         }
     }
 
     /// Makes all writers use this layout for new rows. Existing files keep theirs.
     pub(crate) async fn make_default(self, table: &mut Table) -> Result<(), Error> {
-        while !self.matches(table.metadata().default_partition_spec()) {
+        while !self.matches(table.metadata().default_partition_spec(), table.schema()) {
             let id = self.ensure(table).await?;
             table.alter(table.next_metadata().set_default_partition_spec(id)?).await?;
         }

@@ -9,12 +9,13 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Int32Type, Int64Type, TimestampMicrosecondType};
 use arrow_schema::SchemaRef;
 use caudal_client::Record;
+use caudal_lake_decode::SourceColumn;
 use iceberg::spec::DataContentType;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 use crate::conform::{Replaced, conform, field_id};
-use crate::dead_letters::{errors_schema, stored_time_ms};
+use crate::dead_letters::{errors_schema, stored_ids, stored_time_ms};
 use crate::deletes::DeleteCache;
 use crate::error::Error;
 use crate::manifests::LiveFile;
@@ -79,7 +80,7 @@ pub struct Origin<'a> {
     pub is_error: bool,
 }
 
-/// Visits the origin of every row. These columns have the same ids and types in a table and in its error table.
+/// Visits the origin of every row. These columns have the same types in a table and in its error table.
 pub(crate) async fn scan_origins(
     table: &Table,
     is_error: bool,
@@ -95,16 +96,21 @@ pub(crate) async fn scan_origins(
             visit(Origin { partition, offset, time_ms: times.value(row) / 1000, key, is_error });
         }
     };
-    scan(table, &schema, each).await
+    let sources = [SourceColumn::Partition, SourceColumn::Offset, SourceColumn::Time, SourceColumn::Key];
+    let ids = sources.map(|source| (source as i32, source.id(table.schema())));
+    scan(table, &schema, &if is_error { stored_ids(table) } else { ids.into() }, each).await
 }
 
-/// Visits some columns of the rows that are not deleted, with their file and their positions in it.
+/// Visits some columns of the rows that are not deleted, with their file and their positions in it. `ids` has the table's id
+/// for each field of `schema`.
 pub(crate) async fn scan(
     table: &Table,
     schema: &SchemaRef,
+    ids: &Replaced,
     mut visit: impl FnMut(&LiveFile, &[u32], &RecordBatch),
 ) -> Result<(), Error> {
-    let columns: Vec<i32> = schema.fields().iter().filter_map(|field| field_id(field)).collect();
+    let wanted = schema.fields().iter().filter_map(|field| field_id(field));
+    let columns: Vec<i32> = wanted.map(|id| ids.get(&id).copied().unwrap_or(id)).collect();
     let files: Vec<&LiveFile> = table.files().filter(|file| file.content == DataContentType::Data).collect();
     let mut cache = DeleteCache::default();
     for file in files {
@@ -116,7 +122,7 @@ pub(crate) async fn scan(
         let mut reader = FileReader::open(&table.store, &file.url, file.bytes, selection).await?;
         let mut done = 0;
         while let Some(batch) = reader.next().await? {
-            visit(file, &live[done..done + batch.num_rows()], &conform(&batch, schema, &Replaced::new())?);
+            visit(file, &live[done..done + batch.num_rows()], &conform(&batch, schema, ids)?);
             done += batch.num_rows();
         }
     }

@@ -201,7 +201,7 @@ impl Catalog {
         let request = json!({
             "identifier": {"namespace": Vec::from_iter(self.options.namespace.split('.')), "name": table},
             "requirements": requirements(base),
-            "updates": Vec::from_iter(changes.iter().flat_map(portable)),
+            "updates": Vec::from_iter(changes.iter().flat_map(|update| portable(update, base))),
         });
         let url = format!("{}/tables/{table}", self.routes().await?.namespace);
         let loaded = self.session.call::<Loaded>(&url, Some(&request)).await;
@@ -239,14 +239,19 @@ fn requirements(base: &TableMetadata) -> Vec<TableRequirement> {
     ]
 }
 
-/// Older catalogs remove only one snapshot in each update, and no schemas.
-fn portable(update: &TableUpdate) -> Vec<TableUpdate> {
+/// Older catalogs remove only one snapshot in each update, and no schemas. They also require the last field id of a schema.
+fn portable(update: &TableUpdate, base: &TableMetadata) -> Vec<Value> {
     match update {
-        TableUpdate::RemoveSnapshots { snapshot_ids } => {
-            snapshot_ids.iter().map(|&id| TableUpdate::RemoveSnapshots { snapshot_ids: vec![id] }).collect()
-        }
+        TableUpdate::RemoveSnapshots { snapshot_ids } => snapshot_ids
+            .iter()
+            .map(|&id| json!(TableUpdate::RemoveSnapshots { snapshot_ids: vec![id] }))
+            .collect(),
         TableUpdate::RemoveSchemas { .. } => Vec::new(),
-        other => vec![other.clone()],
+        TableUpdate::AddSchema { schema, .. } => {
+            let last = base.last_column_id().max(schema.highest_field_id());
+            vec![json!({"action": "add-schema", "schema": schema, "last-column-id": last})]
+        }
+        other => vec![json!(other)],
     }
 }
 

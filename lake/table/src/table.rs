@@ -225,7 +225,8 @@ fn first_metadata(location: &str, new: NewTable) -> Result<TableMetadata, Error>
     properties.extend(progress.to_properties()?);
     properties.insert(CONTENT.to_owned(), content);
     properties.insert("write.metadata.previous-versions-max".to_owned(), VERSIONS_KEPT.to_string());
-    let (spec, order, location) = (layout.new_spec(None)?, SortOrder::unsorted_order(), location.to_owned());
+    let (spec, order, location) =
+        (layout.new_spec(&schema, None)?, SortOrder::unsorted_order(), location.to_owned());
     Ok(TableMetadataBuilder::new(schema, spec, order, location, FormatVersion::V2, properties)?
         .build()?
         .metadata)

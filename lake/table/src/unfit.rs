@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::{Array, RecordBatch};
-use caudal_lake_decode::{field, find_unfit};
+use caudal_lake_decode::{SourceColumn, find_unfit};
 use iceberg::arrow::schema_to_arrow_schema;
 
 use crate::conform::{Replaced, conform};
@@ -64,7 +64,7 @@ impl Unfit {
         bytes: u64,
         is_counted: impl Fn(u32) -> bool,
     ) -> Result<(), Error> {
-        let selection = Selection { columns: Some(&[field::REST]), rows: None };
+        let selection = Selection { columns: Some(&[SourceColumn::Rest.id(table.schema())]), rows: None };
         let mut reader = FileReader::open(&table.store, url, bytes, selection).await?;
         let (mut rows, mut start) = (Vec::new(), 0);
         while let Some(batch) = reader.next().await? {

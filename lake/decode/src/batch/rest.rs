@@ -14,7 +14,7 @@ use super::rest_position;
 use crate::json::JsonParser;
 use crate::limits::{NAME_BYTES_MAX, cells_max};
 use crate::names::Name;
-use crate::source::{field, is_source_column};
+use crate::source::{SourceColumn, is_source_column};
 use crate::stored::StoredColumns;
 use crate::value::{Members, Value};
 
@@ -128,7 +128,11 @@ pub fn refit(
     let mut arrays = arrays.collect::<Result<Vec<_>, _>>()?;
     for ((column, array), arrow_field) in old_columns().zip(batch.schema_ref().fields()) {
         if !is_refitted(column) {
-            arrays.push(if column.id == field::REST { rest.clone() } else { array.clone() });
+            arrays.push(if SourceColumn::of(column) == Some(SourceColumn::Rest) {
+                rest.clone()
+            } else {
+                array.clone()
+            });
             arrow.push(arrow_field.clone());
         }
     }

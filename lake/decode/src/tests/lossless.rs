@@ -186,7 +186,7 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
             Some((_, name)) => serde_json::from_str(name).unwrap(),
             None => field.name.clone(),
         };
-    let payload = fields.fields().iter().filter(|field| field.id > field::REST);
+    let payload = fields.fields().iter().filter(|field| field.id > SourceColumn::Rest as i32);
     let columns: Vec<(String, _)> = payload.map(|field| (source(field), field)).collect();
     // Only `a` and `A` differ in nothing but case.
     let has_column = |name: &str| columns.iter().any(|(other, _)| other == name);

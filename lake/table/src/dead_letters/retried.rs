@@ -10,7 +10,7 @@ use arrow_array::{Array, ArrayRef, RecordBatch};
 use bytes::Bytes;
 use caudal_client::{Header, Record};
 
-use super::{ErrorTable, Staged, errors_schema};
+use super::{ErrorTable, Staged, errors_schema, stored_ids};
 use crate::commit::{Draft, NewFile, Update};
 use crate::conform::{Replaced, conform};
 use crate::deletes::{Positions, write_deletes};
@@ -45,7 +45,7 @@ impl ErrorTable {
         bytes_max: usize,
     ) -> Result<Vec<Record>, Error> {
         let (mut kept, mut bytes, mut end) = (BTreeMap::new(), 0, None);
-        scan(&self.table, &errors_schema()?, |_, _, batch| {
+        scan(&self.table, &errors_schema()?, &stored_ids(&self.table), |_, _, batch| {
             for record in records(batch) {
                 let id = Fingerprint::of(&record);
                 if Some(id) > after && end.is_none_or(|end| id < end) && !kept.contains_key(&id) {
@@ -94,7 +94,7 @@ impl ErrorTable {
         }
         let mut draft = Draft::new(&self.table)?;
         let mut deletes = HashMap::<Partition, Positions>::new();
-        scan(&self.table, &schema, |data, rows, batch| {
+        scan(&self.table, &schema, &stored_ids(&self.table), |data, rows, batch| {
             for (record, row) in records(batch).zip(rows) {
                 if loaded.contains(&Fingerprint::of(&record)) {
                     let positions = deletes.entry(data.partition.clone()).or_default();

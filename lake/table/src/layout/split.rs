@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use arrow_array::{BooleanArray, RecordBatch};
 use arrow_select::filter::filter_record_batch;
-use iceberg::spec::Literal;
+use iceberg::spec::{Literal, Schema};
 
 use super::time::hours;
-use super::{BY_SOURCE, Layout, Partition};
+use super::{Layout, Partition, source_field};
 use crate::commit::NewFile;
 use crate::data_file::FileWriter;
 use crate::error::Error;
@@ -27,10 +27,10 @@ pub(crate) struct Split<'a> {
 
 impl<'a> Split<'a> {
     /// If the rows have too many periods, those of rare periods get the next coarser layout.
-    pub(crate) fn new(layout: Layout, batches: &'a [RecordBatch]) -> Split<'a> {
+    pub(crate) fn new(layout: Layout, schema: &Schema, batches: &'a [RecordBatch]) -> Split<'a> {
         let hours_of = |batch: &RecordBatch| {
             let found = layout
-                .time()
+                .time(schema)
                 .and_then(|(column, _)| hours(batch.schema_ref().fields(), batch.columns(), column));
             // The batch may be older than the column.
             found.unwrap_or_else(|| vec![None; batch.num_rows()])
@@ -42,7 +42,8 @@ impl<'a> Split<'a> {
         }
         let (mut partitions, mut target_of) = (Vec::new(), BTreeMap::new());
         for layout in std::iter::successors(Some(layout), |layout| layout.coarser()) {
-            let period = |hour: Period| Some(layout.time()?.1.period(hour?));
+            let time = layout.time(schema);
+            let period = |hour: Period| Some(time?.1.period(hour?));
             let mut rows: BTreeMap<Period, usize> = BTreeMap::new();
             for (&hour, count) in &unassigned {
                 *rows.entry(period(hour)).or_default() += count;
@@ -108,7 +109,7 @@ impl<'a> SplitWriter<'a> {
         // The owner of a file is the first value of its partition.
         let has_owner = |spec_id| {
             let first = table.metadata().partition_spec_by_id(spec_id).and_then(|spec| spec.fields().first());
-            first.is_some_and(|first| (first.source_id, first.transform) == BY_SOURCE)
+            first.is_some_and(|first| (first.source_id, first.transform) == source_field(table.schema()))
         };
         if !table.files().all(|file| has_owner(file.partition.spec_id)) {
             let feature = "is an upsert table whose partitioning does not begin with _src_partition";
@@ -150,7 +151,11 @@ impl<'a> SplitWriter<'a> {
     async fn flush(&mut self) -> Result<(), Error> {
         let batches = std::mem::take(&mut self.pending);
         self.pending_bytes = 0;
-        self.files.extend(Split::new(self.layout, &batches).write(self.table, Some(self.source)).await?);
+        self.files.extend(
+            Split::new(self.layout, self.table.schema(), &batches)
+                .write(self.table, Some(self.source))
+                .await?,
+        );
         Ok(())
     }
 
@@ -166,6 +171,6 @@ fn partition(table: &Table, layout: Layout, source: Option<i32>, period: Period)
     let spec_id = layout
         .find(table)
         .ok_or_else(|| Error::Unsupported { url: table.store.url().to_owned(), feature })?;
-    let values = source.map(Some).into_iter().chain(layout.time().map(|_| period));
+    let values = source.map(Some).into_iter().chain(layout.time(table.schema()).map(|_| period));
     Ok(Partition { spec_id, values: values.map(|value| value.map(Literal::int)).collect() })
 }

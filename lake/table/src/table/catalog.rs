@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use iceberg::TableUpdate;
-use iceberg::spec::{MAIN_BRANCH, Operation, Schema, Snapshot, Summary, TableMetadataBuilder};
+use iceberg::spec::{MAIN_BRANCH, Operation, Snapshot, Summary, TableMetadataBuilder};
 use uuid::Uuid;
 
 use super::{Address, Attempt, NewTable, Table, first_metadata, pause_after_conflict};
@@ -53,7 +53,6 @@ impl Entry {
 
     /// Loads or creates the table, and opens its location.
     pub(super) async fn open(&self, address: &Address, mut new: NewTable) -> Result<(Store, Version), Error> {
-        let schema = new.schema.clone();
         let version = match self.load().await? {
             Some(version) => version,
             None if address.is_unregistered().await? => {
@@ -69,23 +68,11 @@ impl Entry {
         };
         let store = self.destination.at(version.metadata.location())?.owned_by(version.metadata.uuid());
         let unsupported = |feature| Error::Unsupported { url: store.url().to_owned(), feature };
-        if is_renumbered(&version, &schema) {
-            return Err(unsupported("has received other field ids from its catalog"));
-        }
         if store.is_local() && !tokio::fs::try_exists(store.url()).await.unwrap_or(true) {
             return Err(unsupported("is a directory that exists only on the catalog's host"));
         }
         Ok((store, version))
     }
-}
-
-/// A catalog assigns the field ids of a new table, and the columns that every table has are found by their ids.
-fn is_renumbered(version: &Version, requested: &Schema) -> bool {
-    let (metadata, mut names) = (&version.metadata, requested.field_id_to_name_map().iter());
-    metadata.last_sequence_number() == 0
-        && names.any(|(&id, name)| {
-            metadata.current_schema().field_id_by_name(name).is_some_and(|actual| actual != id)
-        })
 }
 
 impl Table {

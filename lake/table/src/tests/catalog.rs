@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use caudal_client::{Header, Record};
 use caudal_lake_decode::Mode;
 use serde_json::{Value, json};
 
@@ -11,7 +12,7 @@ use super::mock_catalog::{Request, behind, rejection};
 use super::model::{check_rows, fill, finish, topic, work};
 use super::races::load;
 use super::world::{World, record};
-use crate::{CatalogOptions, Error, Outcome, Writer};
+use crate::{CatalogOptions, Error, Fingerprint, Origin, Outcome};
 
 async fn world_at(mode: Mode, length: i64) -> World {
     fill(World::new(mode).in_catalog(), length).await
@@ -205,11 +206,31 @@ async fn a_proxy_that_finds_no_server_is_not_mistaken_for_a_dropped_table() {
 }
 
 #[tokio::test]
-async fn a_table_with_other_field_ids_is_not_written() {
-    let world = world_at(Mode::Append, 0).await;
-    world.edit(|metadata| metadata["schemas"][0]["fields"][1]["id"] = 99.into()).await;
-    let error = Writer::open(&world.connect().0, world.definition("t")).await.err().unwrap();
-    assert!(error.to_string().contains("other field ids"), "{error}");
+async fn every_column_is_found_under_the_id_that_the_catalog_has_assigned() {
+    let world = World::new(Mode::Upsert).in_catalog();
+    let mut member = world.member(&[0]).await;
+    let headers = vec![Header { key: "h".into(), value: Some("v".into()) }];
+    let bad = Record { headers, timestamp_ms: 7, ..record(0, 0, "bad", Some("{")) };
+    member.load(std::slice::from_ref(&bad)).await.unwrap();
+    member.put("k", r#"{"n": 1, "big": 0.1234567890123456789}"#).await;
+    world.member(&[0]).await.put("k", r#"{"n": "", "BIG": "__debezium_unavailable_value"}"#).await;
+    let rest = r#"{"n":"","big":0.1234567890123456789}"#;
+    assert_eq!(world.select("t", &["_src_offset", "_rest"]).await, [format!("2 {rest}")]);
+    let version = world.version("t").await;
+    assert_eq!(version.metadata.current_schema().field_id_by_name("_src_partition"), Some(9));
+    assert_eq!(
+        (json!(version.unfit()), version.partitioning()),
+        (json!({"n": 1}), vec!["_src_partition".into()])
+    );
+
+    let (mut writer, mut origins) = (world.member(&[]).await.writer, Vec::new());
+    let visit = |of: Origin| origins.push((of.offset, of.time_ms, of.key.unwrap().len(), of.is_error));
+    writer.origins(visit).await.unwrap();
+    assert_eq!(origins, [(2, 0, 1, false), (0, 7, 3, true)]);
+    let letters = writer.begin_retry(None, usize::MAX).await.unwrap();
+    assert_eq!((Fingerprint::of(&letters[0]), &letters[0].headers), (Fingerprint::of(&bad), &bad.headers));
+    assert_eq!(writer.commit_retry(&letters).await.unwrap(), Outcome::Committed);
+    assert!(world.select("t_errors", &["_src_offset"]).await.is_empty());
 }
 
 #[tokio::test]

@@ -76,6 +76,18 @@ fn parse<T: DeserializeOwned>(value: &Value) -> T {
     serde_json::from_str(&value.to_string()).unwrap()
 }
 
+/// A catalog may assign any field ids to a new table.
+fn reverse_ids(value: &mut Value, last: i64) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| reverse_ids(item, last)),
+        Value::Object(members) => members.iter_mut().for_each(|(key, member)| match key.as_str() {
+            "id" | "element-id" | "source-id" => *member = (last + 1 - member.as_i64().unwrap()).into(),
+            _ => reverse_ids(member, last),
+        }),
+        _ => {}
+    }
+}
+
 /// Its state is in the store, whose operations never yield, so each request is atomic.
 #[derive(Clone)]
 pub(super) struct MockCatalog {
@@ -160,7 +172,10 @@ impl MockCatalog {
             FormatVersion::V2,
             parse(&properties),
         );
-        self.put(name, json!(new.unwrap().build().unwrap().metadata)).await
+        let mut metadata = json!(new.unwrap().build().unwrap().metadata);
+        let last = metadata["last-column-id"].as_i64().unwrap();
+        reverse_ids(&mut metadata, last);
+        self.put(name, metadata).await
     }
 
     async fn commit(&self, body: &Value) -> Response {

@@ -118,7 +118,7 @@ impl Writer {
         let (mut state, mut last) = (KeyState::default(), None);
         let files = self.table.files().filter(|file| file.content == DataContentType::Data);
         for file in files.cloned().collect::<Vec<_>>() {
-            let scan = self.keys.scan(&self.table.store, &file, |_, key, bytes| {
+            let scan = self.keys.scan(&self.table, &file, |_, key, bytes| {
                 if state.rules.as_long(key, bytes).is_none()
                     && last
                         .replace(key.encoding.clone())

@@ -10,7 +10,7 @@ use arrow_array::{Array, BooleanArray, RecordBatch, StringArray, UInt32Array};
 use arrow_select::concat::concat_batches;
 use arrow_select::filter::filter_record_batch;
 use arrow_select::take::take_record_batch;
-use caudal_lake_decode::{Unchanged, field};
+use caudal_lake_decode::{SourceColumn, Unchanged};
 use iceberg::spec::{DataContentType, Schema};
 
 use super::{Chunk, Writer};
@@ -54,8 +54,7 @@ impl Writer {
             }
             let changes = by_key(chunks);
             let keys: Vec<KeyHash> = changes.iter().map(|change| change.key).collect();
-            let plan =
-                Plan::new(chunks, &changes, &self.keys.locate(&table.store, &files, &deletes, &keys).await?);
+            let plan = Plan::new(chunks, &changes, &self.keys.locate(table, &files, &deletes, &keys).await?);
             let mut unknown = plan.unknown.clone();
 
             let sources: BTreeSet<i32> = chunks.iter().map(|chunk| chunk.source).collect();
@@ -100,6 +99,8 @@ fn warn_of_unknown_values(fields: &[&Unchanged]) {
 struct Output<'a> {
     chunks: &'a [&'a Chunk],
     schema: &'a Schema,
+    /// The id of `_rest`.
+    rest: i32,
     /// The ids of the columns of each unchanged field.
     columns: HashMap<&'a str, Vec<i32>>,
     writer: SplitWriter<'a>,
@@ -115,6 +116,7 @@ impl<'a> Output<'a> {
         Output {
             chunks,
             schema,
+            rest: SourceColumn::Rest.id(schema),
             columns: HashMap::new(),
             writer,
             unknown: Vec::new(),
@@ -160,7 +162,7 @@ impl<'a> Output<'a> {
         patches: BTreeMap<u32, &Patch<'a>>,
     ) -> Result<(), Error> {
         let (rows, patches): (Vec<u32>, Vec<&Patch>) = patches.into_iter().unzip();
-        let columns: Vec<i32> = self.columns.values().flatten().copied().chain([field::REST]).collect();
+        let columns: Vec<i32> = self.columns.values().flatten().copied().chain([self.rest]).collect();
         let selection = Selection { columns: Some(&columns), rows: Some(&rows) };
         let mut reader = FileReader::open(store, &file.url, file.bytes, selection).await?;
         let mut patches = patches.iter();
@@ -200,7 +202,7 @@ impl<'a> Output<'a> {
             }
             rest = field.carry_rest(rest.as_deref(), rest_of(batch, row));
         }
-        if let Some(at) = position(field::REST) {
+        if let Some(at) = position(self.rest) {
             columns[at] = Arc::new(StringArray::from(vec![rest]));
         }
         let row = RecordBatch::try_new(schema, columns)?;
@@ -217,7 +219,9 @@ impl<'a> Output<'a> {
 }
 
 fn rest_of(batch: &RecordBatch, row: u32) -> Option<&str> {
-    let rest = column(batch, field::REST)?.as_string_opt::<i32>()?;
+    let rest =
+        batch.column_by_name(SourceColumn::Rest.name()).or_else(|| column(batch, SourceColumn::Rest as i32));
+    let rest = rest?.as_string_opt::<i32>()?;
     rest.is_valid(row as usize).then(|| rest.value(row as usize))
 }
 
