@@ -109,7 +109,7 @@ pub(crate) struct RunArgs {
     /// Continue although records are missing from a table, and record the gap in the table
     #[arg(long)]
     pub(crate) accept_gap: bool,
-    /// Partition new rows by a date or a timestamp: COLUMN for its day, or hour(COLUMN), month(COLUMN) or year(COLUMN)
+    /// Partition new rows by a date or a timestamp: COLUMN for its day, hour(COLUMN), month(COLUMN), year(COLUMN), or none
     #[arg(long, value_name = "COLUMN")]
     pub(crate) partition_by: Option<PartitionBy>,
     /// Leave merging files, expiring snapshots and removing orphans to the catalog or to another engine

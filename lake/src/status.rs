@@ -182,7 +182,10 @@ fn text(status: &TableStatus) -> String {
         ("errors", errors),
         ("lag", status.lag.map_or_else(|| "unknown".to_owned(), |lag| HumanCount(lag).to_string())),
         ("files", format!("{data_files} data, {delete_files} delete, {}", HumanBytes(status.bytes))),
-        ("partitioning", status.partitioning.join(", ")),
+        (
+            "partitioning",
+            if status.partitioning.is_empty() { "none".to_owned() } else { status.partitioning.join(", ") },
+        ),
         ("last commit", status.last_commit.as_deref().unwrap_or("never").to_owned()),
     ];
     let facts = facts.into_iter().chain(status.catalog.clone().map(|url| ("catalog", url)));

@@ -51,7 +51,8 @@ pub enum Error {
     TableName { name: String },
     #[error(
         "cannot partition by {column:?}: {reason}; name another column, or declare its type, as in --column \
-         {column}=timestamptz, {column}=date or {column}=epoch_ms"
+         {word}=timestamptz, {word}=date or {word}=epoch_ms",
+        word = shell_word(.column)
     )]
     PartitionColumn { column: String, reason: String },
     #[error(transparent)]
@@ -94,6 +95,11 @@ pub enum Error {
     Arrow(#[from] arrow_schema::ArrowError),
     #[error("cannot encode a Parquet file: {0}")]
     Parquet(#[from] parquet::errors::ParquetError),
+}
+
+fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 /// The advice for a table whose content differs from the wanted one only in its mode.

@@ -84,7 +84,9 @@ impl Layout {
     pub(crate) fn of(table: &Table, by_source: bool) -> Layout {
         let spec = table.metadata().default_partition_spec();
         let standard = if by_source { Layout::Source } else { Layout::Day };
-        let Some(column) = spec.fields().last().map(|field| field.source_id) else { return standard };
+        let Some(column) = spec.fields().last().map(|field| field.source_id) else {
+            return if by_source { standard } else { Layout::Unpartitioned };
+        };
         let mut layouts =
             [standard].into_iter().chain(Unit::ALL.map(|unit| Layout::Time { by_source, column, unit }));
         layouts.find(|layout| layout.matches(spec, table.schema())).unwrap_or(standard)

@@ -158,6 +158,9 @@ impl Writer {
         let Definition { table: name, topic, mode, registry, start, retention, maintenance, partition_by } =
             definition;
         let (layout, mode_name) = match mode {
+            Mode::Append if partition_by.as_ref().is_some_and(PartitionBy::is_none) => {
+                (Layout::Unpartitioned, "append")
+            }
             Mode::Append => (Layout::Day, "append"),
             Mode::Upsert => (Layout::Source, "upsert"),
             Mode::Debezium => (Layout::Source, "debezium"),

@@ -54,31 +54,33 @@ impl Unit {
     }
 }
 
-/// A partitioning by time. It is parsed from `UNIT(COLUMN)`, or from `COLUMN` for its day.
+/// A partitioning. It is parsed from `UNIT(COLUMN)`, from `COLUMN` for its day, or from `none`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct PartitionBy {
-    column: String,
-    unit: Unit,
+    text: String,
+    /// The reading as `UNIT(COLUMN)`. It applies unless a column has the whole text as its name, such as `Month (UTC)`.
+    call: Option<(Unit, String)>,
 }
 
 impl FromStr for PartitionBy {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<PartitionBy, &'static str> {
-        let call = text.trim().strip_suffix(')').and_then(|call| call.split_once('('));
-        let (name, column) = call.unwrap_or(("day", text));
-        // Spark also writes `days(COLUMN)`.
-        let name = name.trim().to_lowercase();
-        let unit = Unit::ALL
-            .into_iter()
-            .find(|unit| unit.transform().to_string() == name.strip_suffix('s').unwrap_or(&name));
-        match (unit, column.trim()) {
-            (None, _) | (_, "") => {
-                Err("expected COLUMN, hour(COLUMN), day(COLUMN), month(COLUMN) or year(COLUMN)")
-            }
-            (Some(unit), column) => Ok(PartitionBy { column: column.to_owned(), unit }),
+        let text = text.trim();
+        let parts = text.strip_suffix(')').and_then(|call| call.split_once('('));
+        let call = parts.and_then(|(name, column)| {
+            // Spark also writes `days(COLUMN)`.
+            let name = name.trim().to_lowercase();
+            let name = name.strip_suffix('s').unwrap_or(&name);
+            let unit = Unit::ALL.into_iter().find(|unit| unit.transform().to_string() == name)?;
+            Some((unit, column.trim().to_owned())).filter(|(_, column)| !column.is_empty())
+        });
+        let is_function = parts.is_some_and(|(name, _)| name.bytes().all(|byte| byte.is_ascii_lowercase()));
+        if text.is_empty() || (is_function && call.is_none()) {
+            return Err("expected COLUMN, hour(COLUMN), day(COLUMN), month(COLUMN), year(COLUMN) or none");
         }
+        Ok(PartitionBy { text: text.to_owned(), call })
     }
 }
 
@@ -91,20 +93,38 @@ impl TryFrom<String> for PartitionBy {
 }
 
 impl PartitionBy {
+    pub(crate) fn is_none(&self) -> bool {
+        self.text.eq_ignore_ascii_case("none")
+    }
+
     pub(crate) fn layout(&self, schema: &Schema, by_source: bool) -> Result<Layout, Error> {
         use PrimitiveType::{Date, Timestamp, Timestamptz};
+        // A dot in the name of a field is `_` in that of its column.
+        let find = |name: &str| {
+            [name, &name.replace('.', "_")]
+                .into_iter()
+                .find_map(|name| schema.field_by_name_case_insensitive(name))
+        };
+        let (unit, column) = match &self.call {
+            Some((unit, column)) if find(&self.text).is_none() => (*unit, column),
+            _ => (Unit::Day, &self.text),
+        };
         let invalid =
-            |reason: &str| Error::PartitionColumn { column: self.column.clone(), reason: reason.to_owned() };
-        let field = schema
-            .field_by_name(&self.column)
-            .ok_or_else(|| invalid("no record so far has a value for it"))?;
+            |reason: &str| Error::PartitionColumn { column: column.clone(), reason: reason.to_owned() };
+        let field = match schema.field_by_name(column).or_else(|| find(column).filter(|_| !self.is_none())) {
+            Some(field) => field,
+            None if self.is_none() => {
+                return Ok(if by_source { Layout::Source } else { Layout::Unpartitioned });
+            }
+            None => return Err(invalid("no record so far has a value for it")),
+        };
         match &*field.field_type {
             Type::Primitive(_) if schema.accessor_by_field_id(field.id).is_none() => {
                 Err(invalid("it is within a list or a map"))
             }
-            Type::Primitive(Date) if self.unit == Unit::Hour => Err(invalid("a date has no hours")),
+            Type::Primitive(Date) if unit == Unit::Hour => Err(invalid("a date has no hours")),
             Type::Primitive(Date | Timestamp | Timestamptz) => {
-                Ok(Layout::Time { by_source, column: field.id, unit: self.unit })
+                Ok(Layout::Time { by_source, column: field.id, unit })
             }
             other => Err(invalid(&format!("its type is {other}, not a date or a timestamp"))),
         }

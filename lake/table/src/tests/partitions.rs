@@ -123,3 +123,37 @@ async fn an_upsert_moves_a_row_to_the_partition_of_its_new_time() {
     assert_eq!(world.select("t", &["_src_offset"]).await, ["3", "5", "8"]);
     assert_eq!(files(&world).await, ["day 2: 1", "day 4: 1", "identity 0: 1"]);
 }
+
+#[tokio::test]
+async fn a_partition_column_may_have_parentheses_dots_and_another_case() {
+    for (name, by, expected) in [
+        ("Created date (UTC)", "Created date (UTC)", "day 40: 1"),
+        ("Created date (UTC)", "month(created date (utc))", "month 1: 1"),
+        ("Month (UTC)", "Month (UTC)", "day 40: 1"),
+        ("Acc. date", "Acc. date", "day 40: 1"),
+        ("none", "none", "day 40: 1"),
+    ] {
+        let world = partitioned(Mode::Append, by);
+        load(&mut world.member(&[0]).await, &[at(40).replace("at", name)]).await;
+        assert_eq!(files(&world).await, [expected], "{by}");
+    }
+}
+
+#[tokio::test]
+async fn a_table_is_created_without_partitions_or_loses_them() {
+    let world = partitioned(Mode::Append, "none").in_catalog();
+    world.member(&[0]).await.put("k", "{}").await;
+    assert_eq!(world.version("t").await.metadata.partition_specs_iter().len(), 1);
+    assert_eq!(files(&world).await, ["unpartitioned: 1"]);
+    for (mode, expected) in [
+        (Mode::Append, ["day 1: 1", "unpartitioned: 1", "unpartitioned: 1"]),
+        (Mode::Upsert, ["day 1: 1", "identity 0: 1", "identity 0: 1"]),
+    ] {
+        let mut world = World::new(mode);
+        for (by, key) in [(Some("at"), "a"), (Some("none"), "b"), (None, "c")] {
+            world.partition_by = by;
+            world.member(&[0]).await.put(key, &at(1)).await;
+        }
+        assert_eq!(files(&world).await, expected);
+    }
+}
