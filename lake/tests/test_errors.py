@@ -1,9 +1,11 @@
 """An incorrect setup stops a table, stray records go to its error table, and `retry-errors` loads them from there."""
 
 import json
+import shutil
 
 import pytest
 
+from lake.tests.harness import Lake
 from lake.tests.mock_server import serving
 
 UPSERT = ("--mode", "upsert")
@@ -114,3 +116,14 @@ def test_a_retry_follows_keys_to_other_partitions_and_keeps_a_value_that_was_omi
     lake.produce({"n": 12}, keys=[{"id": 2}], options=("-p", "1"))
     lake.load(*UPSERT)
     assert lake.rows("n") == [(10,), (13,), (12,)]
+
+
+def test_the_advice_for_records_without_keys_works(lake, tmp_path):
+    lake = Lake(lake.broker, lake.programs, lake.topic, str(tmp_path / "local"))
+    lake.create()
+    lake.produce({"n": 1})
+    assert "first delete this table and its error table" in lake.load("--mode", "upsert", code=1)
+    for suffix in ("", "_errors"):
+        shutil.rmtree(lake.location + suffix)
+    lake.load("--mode", "append")
+    assert lake.rows("n") == [(1,)]

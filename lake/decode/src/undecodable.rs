@@ -30,7 +30,10 @@ pub(crate) enum Undecodable {
     UnknownSchema(SchemaId),
     #[error("{id} cannot be used: {problem}")]
     InvalidSchema { id: SchemaId, problem: String },
-    #[error("the record has no key, so it identifies no row; use --mode append for such records")]
+    #[error(
+        "the record has no key, so it identifies no row; if the topic has no keys, use --mode append with a new table: \
+         choose another --to, or first delete this table and its error table"
+    )]
     NoKey,
     #[error(
         "the value is not a Debezium change event: it has no field `op`; use --mode upsert for flattened events"
