@@ -112,20 +112,23 @@ async fn join(
     ))
 }
 
-struct Signals([Signal; 2]);
+/// SIGTERM and SIGINT, and SIGHUP unless it is ignored, as with `nohup`.
+struct Signals([Signal; 2], Option<Signal>);
 
 impl Signals {
     fn listen() -> Result<Signals, Failure> {
         let listen =
             |kind| signal(kind).map_err(|error| Failure::failed(error).about("cannot handle signals"));
-        Ok(Signals([listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?]))
+        let hangup = Some(SignalKind::hangup()).filter(|kind| !is_ignored(*kind)).map(listen).transpose()?;
+        Ok(Signals([listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?], hangup))
     }
 
     async fn next(&mut self) {
-        let [terminate, interrupt] = &mut self.0;
+        let Signals([terminate, interrupt], hangup) = self;
         tokio::select! {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
+            Some(()) = async { hangup.as_mut()?.recv().await } => {}
         }
     }
 
@@ -142,4 +145,12 @@ impl Signals {
         let _ = tokio::time::timeout(SAME_SIGNAL, repetitions).await;
         self.next().await;
     }
+}
+
+/// Whether the parent process has made this process ignore a signal.
+fn is_ignored(kind: SignalKind) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    mask >> (kind.as_raw_value() - 1) & 1 == 1
 }
