@@ -4,12 +4,14 @@ use std::path::{Path, PathBuf};
 
 use caudal_lake_table::{CatalogOptions, Credentials, Lake, NAMESPACE, Secret};
 use clap::Args;
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 
 use crate::failure::Failure;
 
 const TOKEN: &str = "CAUDAL_LAKE_CATALOG_TOKEN";
 const CREDENTIAL: &str = "CAUDAL_LAKE_CATALOG_CREDENTIAL";
+const HEADERS: &str = "CAUDAL_LAKE_CATALOG_HEADERS";
 const HEADING: &str = "REST catalog";
 
 // The options on the command line, or the section `[rest_catalog]`.
@@ -34,9 +36,27 @@ pub(crate) struct RestCatalog {
     /// The OAuth2 token endpoint for the ID:SECRET in CAUDAL_LAKE_CATALOG_CREDENTIAL [default: the catalog's]
     #[arg(long, value_name = "URL", help_heading = HEADING)]
     oauth_url: Option<String>,
-    /// The OAuth2 scope [default: catalog]
+    /// The OAuth2 scope; Polaris needs PRINCIPAL_ROLE:ALL [default: catalog]
     #[arg(long, value_name = "SCOPE", help_heading = HEADING)]
     oauth_scope: Option<String>,
+    /// Sign requests with AWS Signature Version 4 for this service, such as glue or s3tables
+    #[arg(long, value_name = "SERVICE", help_heading = HEADING)]
+    sigv4: Option<String>,
+    /// The region for --sigv4 [default: AWS_REGION]
+    #[arg(long, value_name = "REGION", help_heading = HEADING)]
+    sigv4_region: Option<String>,
+    /// Add a header to each request; can be repeated. Put secret ones in CAUDAL_LAKE_CATALOG_HEADERS, one per line
+    #[arg(long = "catalog-header", value_name = "NAME: VALUE", help_heading = HEADING)]
+    #[serde(deserialize_with = "headers")]
+    headers: Vec<String>,
+    /// Access the files of each table with temporary credentials from the catalog
+    #[arg(long, help_heading = HEADING)]
+    vended_credentials: bool,
+}
+
+/// The parser's message would quote the value.
+fn headers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    Vec::deserialize(deserializer).map_err(|_| D::Error::custom("expected a list such as [\"NAME: VALUE\"]"))
 }
 
 impl RestCatalog {
@@ -49,6 +69,10 @@ impl RestCatalog {
             token_file: self.token_file.or(file.token_file),
             oauth_url: self.oauth_url.or(file.oauth_url),
             oauth_scope: self.oauth_scope.or(file.oauth_scope),
+            sigv4: self.sigv4.or(file.sigv4),
+            sigv4_region: self.sigv4_region.or(file.sigv4_region),
+            headers: if self.headers.is_empty() { file.headers } else { self.headers },
+            vended_credentials: self.vended_credentials || file.vended_credentials,
         }
     }
 
@@ -72,7 +96,7 @@ impl RestCatalog {
         })?;
         let secret =
             |name: &str| environment(name).filter(|text| !text.is_empty()).map(|text| Secret::from(&*text));
-        let credentials = match (self.token_file, secret(TOKEN), secret(CREDENTIAL)) {
+        let mut credentials = match (self.token_file, secret(TOKEN), secret(CREDENTIAL)) {
             (Some(path), ..) => Credentials::TokenFile(path),
             (None, Some(_), Some(_)) => {
                 return Err(Failure::usage(format!("set only one of {TOKEN} and {CREDENTIAL}")));
@@ -90,9 +114,37 @@ impl RestCatalog {
             }
             (None, None, None) => Credentials::None,
         };
+        if let Some(service) = self.sigv4 {
+            if credentials != Credentials::None {
+                return Err(Failure::usage(format!(
+                    "--sigv4 replaces tokens; unset {TOKEN} and {CREDENTIAL}, and omit --catalog-token-file"
+                )));
+            }
+            let region = self
+                .sigv4_region
+                .or_else(|| environment("AWS_REGION"))
+                .or_else(|| environment("AWS_DEFAULT_REGION"));
+            let region =
+                region.ok_or_else(|| Failure::usage("--sigv4 needs --sigv4-region, or AWS_REGION"))?;
+            credentials = Credentials::SigV4 { service, region };
+        } else if self.sigv4_region.is_some() {
+            return Err(Failure::usage("--sigv4-region needs --sigv4"));
+        }
         let namespace = self.namespace.unwrap_or_else(|| NAMESPACE.to_owned());
-        let (warehouse, ca_file) = (self.warehouse, self.ca_file);
-        Ok(Some(CatalogOptions { url, warehouse, namespace, ca_file, credentials, chooses_locations }))
+        let secret_headers = environment(HEADERS).unwrap_or_default();
+        let headers = self.headers.iter().map(String::as_str).chain(secret_headers.lines());
+        let headers = headers.filter(|line| !line.trim().is_empty()).map(Secret::from).collect();
+        let RestCatalog { warehouse, ca_file, vended_credentials, .. } = self;
+        Ok(Some(CatalogOptions {
+            url,
+            warehouse,
+            namespace,
+            ca_file,
+            credentials,
+            headers,
+            vended_credentials,
+            chooses_locations,
+        }))
     }
 }
 
@@ -120,4 +172,20 @@ fn the_environment_selects_the_credentials() {
     assert_eq!(with(&[TOKEN]), Some(Credentials::Token("a:b".into())));
     assert_eq!(with(&[CREDENTIAL]), Some(Credentials::OAuth2 { url, credential: "a:b".into(), scope }));
     assert_eq!(with(&[TOKEN, CREDENTIAL]), None);
+}
+
+#[test]
+fn a_signature_needs_a_region_and_excludes_a_token() {
+    let with = |set: &[&str]| {
+        let catalog = RestCatalog {
+            url: Some(String::new()),
+            sigv4: Some("glue".to_owned()),
+            ..RestCatalog::default()
+        };
+        let options = catalog.options(true, |name| set.contains(&name).then(|| "eu-west-1".to_owned()));
+        options.ok().flatten().map(|options| options.credentials)
+    };
+    let (service, region) = ("glue".to_owned(), "eu-west-1".to_owned());
+    assert_eq!(with(&["AWS_DEFAULT_REGION"]), Some(Credentials::SigV4 { service, region }));
+    assert_eq!([with(&[]), with(&["AWS_REGION", TOKEN])], [None, None]);
 }

@@ -112,7 +112,9 @@ fn a_catalog_the_partitioning_and_the_maintenance_can_be_set_in_both_places() {
 #[test]
 fn invalid_catalog_settings_are_rejected_without_showing_secrets() {
     let catalog = "[rest_catalog]\nurl = 'http://127.0.0.1:1'";
-    let cases: [(&str, &[&str], &str); 8] = [
+    let cases: [(&str, &[&str], &str); 10] = [
+        (catalog, &["a", "--catalog-header", "X-Key=hunter2"], "NAME: VALUE"),
+        ("[rest_catalog]\nheaders = 'X-Key: hunter2'", &["a"], "a list"),
         ("", &["a", "--rest-catalog", "http://user:hunter2@127.0.0.1:1"], "without credentials"),
         ("", &["a", "--namespace", "n"], "need --rest-catalog"),
         ("", &["a", "--catalog", "http://127.0.0.1:1"], "pass --rest-catalog"),

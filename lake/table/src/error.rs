@@ -12,7 +12,7 @@ pub enum Error {
          gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"
     )]
     Destination { to: String, reason: String },
-    #[error("cannot {action} {url}: {source}")]
+    #[error("cannot {action} {url}: {}", without_request(.source))]
     Store { action: &'static str, url: String, source: Box<object_store::Error> },
     #[error(
         "the store at {url} ignores conditional writes (If-None-Match), so concurrent commits would lose records; use a \
@@ -23,6 +23,11 @@ pub enum Error {
     CatalogOptions { reason: String },
     #[error("cannot {action} {catalog}: {source}")]
     Catalog { action: String, catalog: String, source: Box<CatalogError> },
+    #[error(
+        "the catalog has sent no credentials for {url}; enable credential vending in the catalog, or omit \
+         --vended-credentials and set the store's credentials in the environment"
+    )]
+    NotVended { url: String },
     #[error(
         "the table at {url} is not in the catalog; move it there with `caudal-lake register`, or choose another --to to \
          load the topic again"
@@ -95,6 +100,11 @@ pub enum Error {
     Arrow(#[from] arrow_schema::ArrowError),
     #[error("cannot encode a Parquet file: {0}")]
     Parquet(#[from] parquet::errors::ParquetError),
+}
+
+/// After its message, an error of S3 may quote the request with its session token.
+fn without_request(error: &object_store::Error) -> String {
+    error.to_string().split_inclusive("</Message>").next().unwrap_or_default().to_owned()
 }
 
 fn shell_word(text: &str) -> String {

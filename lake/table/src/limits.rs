@@ -90,5 +90,9 @@ pub(crate) const CATALOG_RESPONSE_BYTES_MAX: usize = 256 * MIB as usize;
 pub(crate) const CATALOG_MESSAGE_CHARS: usize = 500;
 /// Servers accept no longer header.
 pub(crate) const TOKEN_BYTES_MAX: u64 = 64 * 1024;
-/// An OAuth2 token is renewed after this part of its lifetime.
+/// OAuth2 tokens and vended credentials are renewed after this part of their lifetime.
 pub(crate) const TOKEN_LIFETIME_PERMILLE: i64 = 800;
+/// The shortest and the longest use of vended credentials. Some catalogs name no expiry, and AWS issues them for at least 15 minutes.
+pub(crate) const VENDED_RENEWAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// A shorter value of a header is no secret, and removing it would garble a message.
+pub(crate) const SECRET_BYTES_MIN: usize = 4;

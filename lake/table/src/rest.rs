@@ -1,10 +1,13 @@
 //! A client for one namespace of an Iceberg REST catalog.
 
 mod auth;
+mod config;
 mod http;
+mod sigv4;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use iceberg::spec::{MAIN_BRANCH, TableMetadata};
@@ -22,6 +25,8 @@ use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};
 use crate::version::Version;
 use auth::Session;
 pub use auth::{Credentials, Secret};
+pub(crate) use config::TableConfig;
+use config::{Properties, StorageCredential};
 pub use http::CatalogError;
 
 /// How to reach a REST catalog.
@@ -37,6 +42,10 @@ pub struct CatalogOptions {
     pub ca_file: Option<PathBuf>,
     /// How to authenticate.
     pub credentials: Credentials,
+    /// Additional headers for each request, in the form `NAME: VALUE`.
+    pub headers: Vec<Secret>,
+    /// Whether the catalog must supply the credentials for the files of each table.
+    pub vended_credentials: bool,
     /// Whether the catalog chooses the locations of new tables. Otherwise they are in the destination.
     pub chooses_locations: bool,
 }
@@ -48,6 +57,7 @@ pub(crate) struct Catalog {
     pub(crate) description: String,
     session: Session,
     routes: OnceCell<Routes>,
+    configs: Mutex<HashMap<String, Arc<TableConfig>>>,
 }
 
 /// The URLs that depend on the server's configuration.
@@ -62,10 +72,12 @@ struct Routes {
 struct Loaded {
     metadata_location: String,
     metadata: TableMetadata,
+    config: Option<Properties>,
+    storage_credentials: Option<Vec<StorageCredential>>,
 }
 
 impl From<Loaded> for Version {
-    fn from(Loaded { metadata_location, metadata }: Loaded) -> Version {
+    fn from(Loaded { metadata_location, metadata, .. }: Loaded) -> Version {
         Version { number: 0, metadata, url: metadata_location, content: Bytes::new() }
     }
 }
@@ -80,7 +92,7 @@ impl Catalog {
         options.url.truncate(options.url.trim_end_matches('/').len());
         let session = Session::new(&options).map_err(invalid)?;
         let description = format!("namespace {} of the catalog {}", options.namespace, options.url);
-        Ok(Catalog { options, description, session, routes: OnceCell::new() })
+        Ok(Catalog { options, description, session, routes: OnceCell::new(), configs: Mutex::default() })
     }
 
     /// Checks the URL, the warehouse and the credentials.
@@ -95,8 +107,8 @@ impl Catalog {
     async fn configure(&self) -> Result<Routes, Error> {
         #[derive(Deserialize)]
         struct Config {
-            defaults: Option<HashMap<String, Value>>,
-            overrides: Option<HashMap<String, Value>>,
+            defaults: Option<Properties>,
+            overrides: Option<Properties>,
         }
         let CatalogOptions { url, warehouse, namespace, .. } = &self.options;
         let config_url = format!("{url}/v1/config{}", query("warehouse", warehouse.as_deref()));
@@ -140,7 +152,27 @@ impl Catalog {
     pub(crate) async fn load(&self, table: &str) -> Result<Option<Version>, Error> {
         let url = format!("{}/tables/{table}", self.routes().await?.namespace);
         let loaded = existing(self.repeat::<Loaded>(&url, None).await);
-        Ok(loaded.map_err(self.failed(format!("load {table} from")))?.map(Version::from))
+        Ok(loaded
+            .map_err(self.failed(format!("load {table} from")))?
+            .map(|loaded| self.keep_config(table, loaded)))
+    }
+
+    fn keep_config(&self, table: &str, mut loaded: Loaded) -> Version {
+        let (config, credentials) = (loaded.config.take(), loaded.storage_credentials.take());
+        let config = TableConfig::new(
+            loaded.metadata.location(),
+            config.unwrap_or_default(),
+            credentials.unwrap_or_default(),
+        );
+        self.configs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(table.to_owned(), Arc::new(config));
+        loaded.into()
+    }
+
+    pub(crate) fn config(&self, table: &str) -> Arc<TableConfig> {
+        self.configs.lock().unwrap_or_else(PoisonError::into_inner).get(table).cloned().unwrap_or_default()
     }
 
     /// Creates a table like `first`, unless one with this name exists. Returns the table that has the name.
@@ -168,7 +200,7 @@ impl Catalog {
         let routes = self.routes().await?;
         self.ensure_namespace(routes).await.map_err(self.failed("create".to_owned()))?;
         match self.repeat::<Loaded>(&format!("{}/{route}", routes.namespace), Some(request)).await {
-            Ok(loaded) => Ok(loaded.into()),
+            Ok(loaded) => Ok(self.keep_config(table, loaded)),
             Err(error) => {
                 self.load(table).await?.ok_or(error).map_err(self.failed(format!("add {table} to")))
             }
@@ -204,20 +236,21 @@ impl Catalog {
             "updates": Vec::from_iter(changes.iter().flat_map(|update| portable(update, base))),
         });
         let url = format!("{}/tables/{table}", self.routes().await?.namespace);
-        let loaded = self.session.call::<Loaded>(&url, Some(&request)).await;
+        let config = self.config(table);
+        let loaded = self.session.call::<Loaded>(&url, Some(&request), config.get("token")).await;
         Ok(loaded.map_err(self.failed(format!("commit to {table} in")))?.into())
     }
 
     /// Sends a request that is safe to repeat after a temporary failure.
     async fn repeat<T: DeserializeOwned>(&self, url: &str, body: Option<&Value>) -> Result<T, CatalogError> {
         for attempt in 1..CREATE_ATTEMPTS as u32 {
-            match self.session.call(url, body).await {
+            match self.session.call(url, body, None).await {
                 Err(error) if error.is_temporary() => tracing::debug!("{url}: {error}"),
                 result => return result,
             }
             tokio::time::sleep(CATALOG_PAUSE * attempt.pow(2)).await;
         }
-        self.session.call(url, body).await
+        self.session.call(url, body, None).await
     }
 
     fn failed(&self, action: String) -> impl FnOnce(CatalogError) -> Error {

@@ -1,6 +1,7 @@
 //! A directory in a store. Iceberg names its files by absolute URLs, and `object_store` by paths.
 
 pub(crate) mod open;
+mod vended;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -29,6 +29,10 @@ pub enum CatalogError {
     TokenFile { path: String, source: std::io::Error },
     #[error("the token is empty, or is not a single word of ASCII characters")]
     InvalidToken,
+    #[error(
+        "cannot sign the request: {cause}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an IAM role"
+    )]
+    Signature { cause: String },
     #[error("cannot get an OAuth2 token from {url}: {source}")]
     OAuth2 { url: String, source: Box<CatalogError> },
 }
@@ -38,13 +42,18 @@ fn advice(status: StatusCode) -> &'static str {
         401 | 419 => {
             "; check CAUDAL_LAKE_CATALOG_TOKEN, CAUDAL_LAKE_CATALOG_CREDENTIAL or --catalog-token-file"
         }
-        403 => "; check the user's permissions in the catalog",
+        403 => "; check the user's permissions in the catalog, and for AWS also --sigv4 and the region",
         300..=399 | 404 => "; check the URL",
         _ => "",
     }
 }
 
 impl CatalogError {
+    /// Whether the token is invalid or has expired.
+    pub(super) fn is_unauthenticated(&self) -> bool {
+        matches!(self, CatalogError::Rejected { status, .. } if matches!(status.as_u16(), 401 | 419))
+    }
+
     /// Whether the same request may succeed in a moment.
     pub(crate) fn is_temporary(&self) -> bool {
         match self {

@@ -12,9 +12,11 @@ use object_store::path::Path;
 use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 use url::Url;
 
+use super::vended::{Vended, bearer, configure_s3, shared_access_signature};
 use super::{Store, without_scheme};
 use crate::error::Error;
 use crate::limits::{RETRIES, RETRY_TIMEOUT};
+use crate::table::Entry;
 
 /// The timeout of the client for large transfers. `Store` gives each of them a shorter one.
 const LONG_TIMEOUT: &str = "1day";
@@ -24,28 +26,35 @@ type Reason = Box<dyn std::error::Error>;
 impl Store {
     /// Opens a destination that the user has named.
     pub(crate) fn open(to: &str) -> Result<Store, Error> {
-        let store = if to.contains("://") { open_url(to) } else { open_directory(to.as_ref()) };
+        let store = if to.contains("://") { open_url(to, None) } else { open_directory(to.as_ref()) };
         store.map_err(invalid(to))
     }
 
-    /// Opens the location that a catalog reports for a table. If it is within this store, they share their connections.
-    pub(crate) fn at(&self, location: &str) -> Result<Store, Error> {
+    /// Opens the location that a catalog reports for a table. If it is within this store and needs no other settings, they share
+    /// their connections.
+    pub(crate) fn at(&self, location: &str, entry: &Entry) -> Result<Store, Error> {
         let location = location.trim_end_matches('/');
         if location.starts_with('/') || location.starts_with("file:/") {
             return local(&format!("/{}", without_scheme(location))).map_err(invalid(location));
         }
+        let has_settings = entry.catalog.options.vended_credentials || entry.config().has_store_settings();
         match self.path(location) {
-            Ok(prefix) if !self.is_local() => Ok(Store { prefix, url: location.to_owned(), ..self.clone() }),
-            _ => open_url(location).map_err(invalid(location)),
+            Ok(prefix) if !self.is_local() && !has_settings => {
+                Ok(Store { prefix, url: location.to_owned(), ..self.clone() })
+            }
+            _ => open_url(location, Some(entry)).map_err(invalid(location)),
         }
     }
 }
 
 fn invalid(to: &str) -> impl FnOnce(Reason) -> Error {
-    move |reason| Error::Destination { to: to.to_owned(), reason: reason.to_string() }
+    move |reason| match reason.downcast::<Error>() {
+        Ok(error) => *error,
+        Err(reason) => Error::Destination { to: to.to_owned(), reason: reason.to_string() },
+    }
 }
 
-fn open_url(to: &str) -> Result<Store, Reason> {
+fn open_url(to: &str, entry: Option<&Entry>) -> Result<Store, Reason> {
     let url = Url::parse(to)?;
     if url.query().is_some() || url.fragment().is_some() || url.password().is_some() {
         return Err(
@@ -55,9 +64,22 @@ fn open_url(to: &str) -> Result<Store, Reason> {
     }
     match url.scheme() {
         "file" => open_directory(&url.to_file_path().map_err(|()| "a file URL begins with file:///")?),
-        "s3" | "s3a" => s3(AmazonS3Builder::from_env(), &url),
-        "gs" => google(GoogleCloudStorageBuilder::from_env(), &url),
-        "az" | "abfs" | "abfss" => azure(MicrosoftAzureBuilder::from_env(), &url),
+        "s3" | "s3a" => s3(configure_s3(AmazonS3Builder::from_env(), entry, &url)?, &url),
+        "gs" => {
+            let vended = Vended::requested(entry, &url, bearer)?.into_iter();
+            google(
+                vended
+                    .fold(GoogleCloudStorageBuilder::from_env(), |builder, of| builder.with_credentials(of)),
+                &url,
+            )
+        }
+        "az" | "abfs" | "abfss" => {
+            let vended = Vended::requested(entry, &url, shared_access_signature)?.into_iter();
+            azure(
+                vended.fold(MicrosoftAzureBuilder::from_env(), |builder, of| builder.with_credentials(of)),
+                &url,
+            )
+        }
         scheme => Err(format!("the scheme {scheme:?} is not supported").into()),
     }
 }

@@ -16,7 +16,7 @@ use crate::commit::new_snapshot_id;
 use crate::error::Error;
 use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};
 use crate::manifests::{LiveManifest, NewSnapshot};
-use crate::rest::Catalog;
+use crate::rest::{Catalog, TableConfig};
 use crate::store::Store;
 use crate::version::{CONTENT, Version};
 
@@ -39,6 +39,10 @@ pub(super) fn properties() -> HashMap<String, String> {
 }
 
 impl Entry {
+    pub(crate) fn config(&self) -> Arc<TableConfig> {
+        self.catalog.config(&self.name)
+    }
+
     pub(super) async fn load(&self) -> Result<Option<Version>, Error> {
         let Some(version) = self.catalog.load(&self.name).await? else { return Ok(None) };
         let has = |key: &str| version.metadata.properties().contains_key(key);
@@ -66,7 +70,7 @@ impl Entry {
                 self.catalog.create(&self.name, &first_metadata(&location, new)?).await?
             }
         };
-        let store = self.destination.at(version.metadata.location())?.owned_by(version.metadata.uuid());
+        let store = self.destination.at(version.metadata.location(), self)?.owned_by(version.metadata.uuid());
         let unsupported = |feature| Error::Unsupported { url: store.url().to_owned(), feature };
         if store.is_local() && !tokio::fs::try_exists(store.url()).await.unwrap_or(true) {
             return Err(unsupported("is a directory that exists only on the catalog's host"));

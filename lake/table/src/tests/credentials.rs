@@ -1,10 +1,12 @@
-//! Tokens and OAuth2.
+//! Tokens, OAuth2 and extra headers. `lake/tests/test_cloud.py` has signatures and vended credentials.
 
 use std::sync::{Arc, Mutex};
 
+use caudal_lake_decode::Mode;
 use serde_json::json;
 
-use super::mock_catalog::{Request, Response, options, rejection, serve};
+use super::mock_catalog::{Request, Response, behind, options, rejection, serve};
+use super::world::World;
 use crate::{CatalogOptions, Credentials, Lake};
 
 /// A server that accepts only its newest token, and quotes what it rejects.
@@ -79,4 +81,58 @@ async fn rejected_secrets_appear_in_no_error() {
         let text = format!("{error} {error:?} {lake:?}");
         assert!(text.contains("401 Unauthorized") && !text.contains("hunter"), "{text}");
     }
+}
+
+#[tokio::test]
+async fn extra_headers_reach_only_the_catalog_and_appear_in_no_error() {
+    let seen = Arc::new(Mutex::new(Vec::new()));
+    let server = |name: &'static str| {
+        let seen = seen.clone();
+        serve(move |request| {
+            let key = request.headers().get("x-key").map_or("none", |value| value.to_str().unwrap());
+            seen.lock().unwrap().push(format!("{name} {key}"));
+            let is_token = request.uri() == "/token";
+            std::future::ready(if is_token {
+                (200, json!({"access_token": "t0ken"}))
+            } else {
+                rejection(403, "", key)
+            })
+        })
+    };
+    let catalog = server("catalog");
+    for issuer in [catalog.clone(), server("issuer")] {
+        let (credentials, headers) =
+            (oauth("id:secret")(format!("{issuer}/token")), vec!["X-Key: hunter2".into()]);
+        let options = CatalogOptions { credentials, headers, ..options(catalog.clone()) };
+        let lake = Lake::open("unused").unwrap().with_catalog(options).unwrap();
+        let error = lake.prepare().await.unwrap_err();
+        assert!(!format!("{error} {lake:?}").contains("hunter"), "{error}");
+    }
+    assert_eq!(
+        *seen.lock().unwrap(),
+        ["catalog hunter2", "catalog hunter2", "issuer none", "catalog hunter2"]
+    );
+}
+
+#[tokio::test]
+async fn the_token_of_a_table_is_used_for_its_commits_until_it_is_rejected() {
+    let (world, seen) = (World::new(Mode::Append).in_catalog(), Arc::new(Mutex::new(Vec::new())));
+    let shared = seen.clone();
+    let lake = behind(&world, move |catalog, request| {
+        let token = request.headers().get("authorization").map(|value| value.to_str().unwrap().to_owned());
+        let mut seen = shared.lock().unwrap();
+        seen.extend(token.clone().map(|token| format!("{} {token}", request.method())));
+        let has_expired = token.is_some() && seen.len() > 1;
+        async move {
+            if has_expired {
+                return rejection(419, "AuthenticationTimeoutException", "expired");
+            }
+            let (status, mut body) = catalog.respond(&request).await;
+            body["config"] = json!({"token": "of-table"});
+            (status, body)
+        }
+    });
+    world.member_of(&lake, world.connect().1, &[0]).await.put("k", r#"{"n": 1}"#).await;
+    assert_eq!(*seen.lock().unwrap(), ["POST Bearer of-table"; 2]);
+    assert_eq!(world.select("t", &["n"]).await, ["1"]);
 }
