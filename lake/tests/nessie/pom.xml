@@ -1,0 +1,14 @@
+<!-- Project Nessie's server. Its jar contains all its dependencies. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>caudal</groupId>
+  <artifactId>lake-nessie</artifactId>
+  <version>0</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.projectnessie.nessie</groupId><artifactId>nessie-quarkus</artifactId><version>0.99.0</version>
+      <classifier>runner</classifier>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+  </dependencies>
+</project>
