@@ -80,3 +80,22 @@ def test_a_truncate_event_stops_the_table(lake):
     change(lake, "c", 2)
     assert "truncate" in lake.load("--mode", "debezium", code=1).lower()
     assert lake.rows("id") == [(1,)]
+
+
+def test_what_the_guide_says_of_documents_wide_decimals_and_iso_strings(lake):
+    def change(after, value):
+        schema = {"type": "struct", "optional": False, "fields": [{"field": "op", "type": "string"}, {"field": "after", **after}]}
+        return {"schema": schema, "payload": {"op": "u", "after": value}}
+
+    wide = {"name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "0", "connect.decimal.precision": "50"}}
+    fields = [{"field": name, "type": "string", "name": f"io.debezium.time.Iso{name}"} for name in ("Timestamp", "Date", "Time")]
+    row = {"Timestamp": "2026-03-06T12:00:00Z", "Date": "2026-03-06Z", "Time": "12:00:00Z"}
+    typed = change({"type": "struct", "fields": [*fields, {"field": "wide", **wide}]}, row | {"wide": base64.b64encode((10**45).to_bytes(20, "big")).decode()})
+    document, text = {"type": "string", "name": "io.debezium.data.Json"}, '{"_id": {"$oid": "1"}}'
+    lake.create()
+    lake.produce(typed, change(document, text), change(document, None), keys=[{"id": n} for n in range(3)])
+    lake.load("--mode", "debezium")
+    assert lake.rows(*row, "wide", "value") == [(*row.values(), str(10**45), None), (None, None, None, None, text)]
+    assert lake.status()["errors"] == 1
+    lake.load("--mode", "debezium", "--column", "Timestamp=timestamptz", "--column", "Date=date", "--column", "Time=time")
+    assert lake.status()["only_in_rest"] == {"Date": 1, "Time": 1}
