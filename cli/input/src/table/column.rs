@@ -169,11 +169,16 @@ impl Column {
         }
         self.proves_mark =
             self.proves_mark || (readings.iter().any(Option::is_none) && !number.could_be_list());
-        let mut amount = [f64::NAN; 2];
+        let value = number.approximate();
+        let amount = match readings {
+            [Some(point), Some(comma)] if point.is_integer() != comma.is_integer() => {
+                [value, comma.approximate()]
+            }
+            _ => readings.each_ref().map(|reading| if reading.is_some() { value } else { f64::NAN }),
+        };
         for (mark, reading) in readings.iter().enumerate() {
             if let Some(reading) = reading {
                 self.has_fraction[mark] |= !reading.is_integer();
-                amount[mark] = reading.approximate();
                 self.sums[mark] += amount[mark];
             }
         }

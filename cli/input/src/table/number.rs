@@ -36,7 +36,7 @@ pub(super) fn readings(text: &str) -> [Option<Number<'_>>; 2] {
     if is_digits(digits) {
         return [Some(Number { integer: digits, ..signs }); 2];
     }
-    [Mark::Point, Mark::Comma].map(|mark| signs.with_digits(digits, mark))
+    [signs.with_digits(digits, Mark::Point), signs.with_digits(digits, Mark::Comma)]
 }
 
 pub(super) fn is_number(text: &str) -> bool {
@@ -46,6 +46,9 @@ pub(super) fn is_number(text: &str) -> bool {
 /// Separates the digits from the sign and the currency, which may surround them in any order.
 fn strip_signs(mut text: &str) -> Option<(Number<'_>, &str)> {
     let mut number = Number::default();
+    if matches!(text.as_bytes(), [b'0'..=b'9'] | [b'0'..=b'9', .., b'0'..=b'9']) {
+        return Some((number, text));
+    }
     let has_words = text.bytes().filter(u8::is_ascii_alphabetic).nth(LETTERS_MAX).is_some();
     if has_words || !text.bytes().any(|byte| byte.is_ascii_digit()) {
         return None;
@@ -69,7 +72,7 @@ fn strip_signs(mut text: &str) -> Option<(Number<'_>, &str)> {
         } else if let Some(rest) = text.strip_prefix('+').filter(|_| is_unsigned) {
             number.has_plus = true;
             rest
-        } else if number.currency.is_none() {
+        } else if number.currency.is_none() && may_have_currency(text) {
             let (currency, rest) =
                 CURRENCIES.iter().find_map(|sign| Some((*sign, strip_currency(text, sign)?)))?;
             number.currency = Some(currency);
@@ -80,6 +83,11 @@ fn strip_signs(mut text: &str) -> Option<(Number<'_>, &str)> {
         text = rest.trim();
     }
     Some((number, text))
+}
+
+/// A quick test that spares codes such as `A123` the search for their currency.
+fn may_have_currency(text: &str) -> bool {
+    !text.is_ascii() || text.contains('$') || text.bytes().filter(u8::is_ascii_alphabetic).count() > 1
 }
 
 fn strip_currency<'a>(text: &'a str, sign: &str) -> Option<&'a str> {
@@ -120,10 +128,20 @@ impl<'a> Number<'a> {
     }
 
     fn with_digits(self, text: &'a str, mark: Mark) -> Option<Number<'a>> {
-        if is_digits(text) {
-            return Some(Number { integer: text, ..self });
-        }
         let (decimal, thousands) = if mark == Mark::Point { ('.', ',') } else { (',', '.') };
+        // Most numbers are digits with at most one mark.
+        let (integer, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+        match rest.as_bytes() {
+            [] if !integer.is_empty() => return Some(Number { integer, ..self }),
+            [byte @ (b'.' | b','), ..] if is_digits(&rest[1..]) => {
+                if char::from(*byte) == decimal {
+                    return Some(Number { integer, fraction: &rest[1..], ..self });
+                }
+                return (rest.len() == 4 && is_grouped(text, thousands))
+                    .then_some(Number { integer: text, ..self });
+            }
+            _ => {}
+        }
         let (mantissa, exponent) = text.split_at(text.find(['e', 'E']).unwrap_or(text.len()));
         let (integer, fraction) = match mantissa.split_once(decimal) {
             Some((_, fraction)) if !is_digits(fraction) => return None,
@@ -187,7 +205,11 @@ impl<'a> Number<'a> {
         let digits = self.integer_digits().chain(self.fraction.bytes());
         let unscaled = digits.fold(0.0, |value, digit| value * 10.0 + f64::from(digit - b'0'));
         let power: i32 = self.exponent.get(1..).and_then(|power| power.parse().ok()).unwrap_or(0);
-        let value = unscaled * 10f64.powi(power - self.fraction.len() as i32);
+        let value = match (power, self.fraction.len()) {
+            (0, 0) => unscaled,
+            (0, 2) => unscaled / 100.0,
+            (_, decimals) => unscaled * 10f64.powi(power - decimals as i32),
+        };
         if self.is_negative { -value } else { value }
     }
 

@@ -24,12 +24,20 @@ pub(super) struct Row {
 impl Row {
     /// The field without surrounding white space; empty if the row is shorter.
     pub(super) fn trimmed(&self, index: usize) -> &str {
-        self.fields.get(index).unwrap_or_default().trim()
+        trim(self.fields.get(index).unwrap_or_default())
     }
 
     /// The fields that are not blank.
     pub(super) fn values(&self) -> impl Iterator<Item = &str> {
-        self.fields.iter().map(str::trim).filter(|field| !field.is_empty())
+        self.fields.iter().map(trim).filter(|field| !field.is_empty())
+    }
+}
+
+/// The same as `str::trim`, but faster for the usual field.
+pub(super) fn trim(text: &str) -> &str {
+    match text.as_bytes() {
+        [] | [b'!'..=b'~'] | [b'!'..=b'~', .., b'!'..=b'~'] => text,
+        _ => text.trim(),
     }
 }
 

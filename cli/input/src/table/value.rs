@@ -3,6 +3,7 @@
 use jiff::fmt::strtime;
 
 use super::number::{self, Number};
+use super::rows;
 use crate::Mark;
 
 /// These are null, except in a text column: `NA` is also Namibia.
@@ -34,7 +35,7 @@ impl Type {
 
     /// Returns `None` if the field does not have this type.
     pub(super) fn write_json(&self, field: &str, json: &mut Vec<u8>) -> Option<()> {
-        let trimmed = field.trim();
+        let trimmed = rows::trim(field);
         match self {
             Type::Text => write_string(without_formula(field), json),
             _ if is_placeholder(trimmed) => json.extend_from_slice(b"null"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::body::Lines;
-use super::rows::Row;
+use super::rows::{Row, trim};
 use super::value::Kind;
 use crate::limits::SAMPLE_ROWS;
 use crate::{Error, Problem};
@@ -68,7 +68,7 @@ impl Widths {
                 .take_while(|(index, _)| *index < self.header)
                 .for_each(|(index, kind)| self.kinds[index] |= kind.bit());
         }
-        let blanks = row.fields.iter().rev().take_while(|text| text.trim().is_empty()).count();
+        let blanks = row.fields.iter().rev().take_while(|text| trim(text).is_empty()).count();
         let width =
             self.widths.entry(found).or_insert(Width { first_line: row.line, blanks: (blanks, blanks) });
         width.blanks = (width.blanks.0.min(blanks), width.blanks.1.max(blanks));

@@ -1,7 +1,7 @@
 //! The words that announce a total.
 
 use crate::table::number;
-use crate::table::rows::Row;
+use crate::table::rows::{Row, trim};
 
 /// A row that begins with one of these is suspect even if its numbers are no sums.
 const LABELS: &[&str] = &[
@@ -56,7 +56,8 @@ impl Label {
         let Some(first) = row.values().next().filter(|first| first.starts_with(char::is_alphanumeric)) else {
             return Label::None;
         };
-        let label = first.split([':', '(']).next().unwrap_or_default().trim_end();
+        let label =
+            trim(&first[..first.bytes().position(|byte| matches!(byte, b':' | b'(')).unwrap_or(first.len())]);
         let is_exact = is_label(label);
         let has_word =
             |(first, rest): (&str, &str)| is_label(first) || rest.rsplit(' ').next().is_some_and(is_label);
@@ -75,7 +76,10 @@ impl Label {
 }
 
 fn is_label(text: &str) -> bool {
-    LABELS.iter().any(|label| text.eq_ignore_ascii_case(label))
+    // Most texts differ from all labels in their first letter.
+    let first = text.bytes().next().map(|byte| byte.to_ascii_lowercase());
+    matches!(first, Some(b'g' | b'r' | b's' | b't' | b'z' | 0x80..))
+        && LABELS.iter().any(|label| text.eq_ignore_ascii_case(label))
 }
 
 /// Whether any field begins or ends with a word for a total.
@@ -90,4 +94,9 @@ pub(super) fn has_word(row: &Row) -> bool {
         };
         words.next().is_some_and(is_known) || words.next_back().is_some_and(is_known)
     })
+}
+
+#[test]
+fn the_quick_test_passes_every_label() {
+    assert!(LABELS.iter().all(|label| is_label(label)));
 }
