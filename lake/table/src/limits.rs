@@ -94,5 +94,7 @@ pub(crate) const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 pub(crate) const TOKEN_LIFETIME_PERMILLE: i64 = 800;
 /// The shortest and the longest use of vended credentials. Some catalogs name no expiry, and AWS issues them for at least 15 minutes.
 pub(crate) const VENDED_RENEWAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+/// After a failed renewal, credentials that are still valid are used for this long before the next attempt.
+pub(crate) const VENDED_RETRY_MS: i64 = 30_000;
 /// A shorter value of a header is no secret, and removing it would garble a message.
 pub(crate) const SECRET_BYTES_MIN: usize = 4;

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use url::form_urlencoded::byte_serialize;
 
+pub(crate) use self::sigv4::is_aws_name;
 use crate::error::Error;
 use crate::lake::is_table_name;
 use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};

@@ -90,8 +90,11 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(options: &CatalogOptions) -> Result<Session, String> {
         let (ca_file, credentials) = (options.ca_file.as_deref(), options.credentials.clone());
-        let catalog =
-            client(&options.url, ca_file, credentials != Credentials::None || options.vended_credentials)?;
+        let catalog = client(
+            &options.url,
+            ca_file,
+            credentials != Credentials::None || options.vended_credentials || !options.headers.is_empty(),
+        )?;
         let issuer = match &credentials {
             Credentials::OAuth2 { url, .. } => client(url, ca_file, true)?,
             _ => catalog.clone(),
@@ -172,6 +175,9 @@ impl Session {
         let values =
             self.headers.values().filter_map(|value| value.to_str().ok()).chain(session_token.as_deref());
         let mut all = secrets.to_vec();
+        // A server may quote a token without its scheme.
+        let values = values
+            .flat_map(|value| [value].into_iter().chain(value.rsplit_once(' ').map(|(_, token)| token)));
         all.extend(values.filter(|value| value.len() >= SECRET_BYTES_MIN));
         send(RequestBuilder::from_parts(client, request), &all).await
     }

@@ -17,7 +17,7 @@ pub(super) struct Signer {
 impl Signer {
     /// The credentials have the same sources as those for S3, and are renewed in the same way.
     pub(super) fn new(service: &str, region: &str) -> Result<Signer, String> {
-        if let Some(name) = [service, region].into_iter().find(|name| !is_word(name)) {
+        if let Some(name) = [service, region].into_iter().find(|name| !is_aws_name(name)) {
             return Err(format!("{name:?} is not the name of an AWS service or region"));
         }
         let store = AmazonS3Builder::from_env().with_region(region).with_bucket_name("unused").build();
@@ -43,4 +43,9 @@ impl Signer {
         *request.headers_mut() = signed.into_parts().0.headers;
         Ok(credential.token.clone())
     }
+}
+
+/// Whether a name can be that of a service or region. Those become parts of host names.
+pub(crate) fn is_aws_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }

@@ -11,8 +11,10 @@ use object_store::gcp::GcpCredential;
 use tokio::sync::Mutex;
 use url::Url;
 
+use crate::clock::now_ms;
 use crate::error::Error;
-use crate::rest::TableConfig;
+use crate::limits::VENDED_RETRY_MS;
+use crate::rest::{TableConfig, is_aws_name};
 use crate::table::Entry;
 
 /// Finds the credentials for a location.
@@ -24,7 +26,8 @@ pub(super) struct Vended<T> {
     entry: Entry,
     location: Url,
     read: Read<T>,
-    renewing: Mutex<()>,
+    /// Held during a renewal. After one that has failed, it has the time of the next attempt.
+    retry_ms: Mutex<i64>,
 }
 
 impl<T> Vended<T> {
@@ -33,7 +36,7 @@ impl<T> Vended<T> {
             entry: entry.clone(),
             location: location.clone(),
             read,
-            renewing: Mutex::default(),
+            retry_ms: Mutex::default(),
         })
     }
 
@@ -61,11 +64,15 @@ impl<T: Debug + Send + Sync> CredentialProvider for Vended<T> {
     async fn get_credential(&self) -> object_store::Result<Arc<T>> {
         let failed =
             |error: Error| object_store::Error::Generic { store: "credentials", source: error.into() };
-        let _turn = self.renewing.lock().await;
-        if self.entry.config().needs_renewal() {
+        let mut retry_ms = self.retry_ms.lock().await;
+        let config = self.entry.config();
+        if config.needs_renewal() && (config.has_expired() || now_ms() >= *retry_ms) {
             match self.entry.catalog.load(&self.entry.name).await {
                 Err(error) if self.entry.config().has_expired() => return Err(failed(error)),
-                Err(error) => tracing::debug!("{error}"),
+                Err(error) => {
+                    tracing::debug!("{error}");
+                    *retry_ms = now_ms() + VENDED_RETRY_MS;
+                }
                 Ok(_) => {}
             }
         }
@@ -73,41 +80,48 @@ impl<T: Debug + Send + Sync> CredentialProvider for Vended<T> {
     }
 }
 
-/// The catalog's settings apply where the environment has none. Together with its credentials, they take precedence.
+/// The catalog's region and credentials apply where the environment has none. Together with its credentials, its settings take
+/// precedence. Its endpoint never gets the user's own credentials.
 pub(super) fn configure_s3(
-    mut builder: AmazonS3Builder,
+    builder: AmazonS3Builder,
     entry: Option<&Entry>,
     location: &Url,
 ) -> Result<AmazonS3Builder, Error> {
     use AmazonS3ConfigKey::{
-        AccessKeyId, ContainerCredentialsFullUri, ContainerCredentialsRelativeUri, Endpoint, Region,
-        S3Endpoint, WebIdentityTokenFile,
+        AccessKeyId, ContainerCredentialsFullUri, ContainerCredentialsRelativeUri, WebIdentityTokenFile,
     };
     let Some(entry) = entry else { return Ok(builder) };
-    let (config, own) = (entry.config(), builder.clone());
-    let lacks = |keys: &[AmazonS3ConfigKey]| keys.iter().all(|key| own.get_config_value(key).is_none());
+    let config = entry.config();
     let sources =
         [AccessKeyId, WebIdentityTokenFile, ContainerCredentialsRelativeUri, ContainerCredentialsFullUri];
-    let offered =
-        (lacks(&sources) && aws(&config, location).is_some()).then(|| Vended::new(entry, location, aws));
+    let has_own = sources.iter().any(|key| builder.get_config_value(key).is_some());
+    let offered = (!has_own && aws(&config, location).is_some()).then(|| Vended::new(entry, location, aws));
     let vended = Vended::requested(Some(entry), location, aws)?.or(offered);
-    let applies = |keys: &[AmazonS3ConfigKey]| vended.is_some() || lacks(keys);
-    if let Some(region) =
-        config.get("client.region").or(config.get("s3.region")).filter(|_| applies(&[Region]))
-    {
-        builder = builder.with_region(region);
-    }
-    let endpoint = config.get("s3.endpoint").and_then(|endpoint| Url::parse(endpoint).ok());
-    if let Some(endpoint) = endpoint.filter(|url| url.has_host() && applies(&[Endpoint, S3Endpoint])) {
-        builder = builder
-            .with_allow_http(endpoint.scheme() == "http")
-            .with_virtual_hosted_style_request(false)
-            .with_config(S3Endpoint, endpoint);
-    }
+    let region = config.get("client.region").or(config.get("s3.region"));
+    let builder = locate_s3(builder, region, config.get("s3.endpoint"), vended.is_some());
     Ok(match vended {
         Some(vended) => builder.with_credentials(vended),
         None => builder,
     })
+}
+
+fn locate_s3(
+    mut builder: AmazonS3Builder,
+    region: Option<&str>,
+    endpoint: Option<&str>,
+    is_vended: bool,
+) -> AmazonS3Builder {
+    let takes_region = is_vended || builder.get_config_value(&AmazonS3ConfigKey::Region).is_none();
+    if let Some(region) = region.filter(|name| takes_region && is_aws_name(name)) {
+        builder = builder.with_region(region);
+    }
+    match endpoint.and_then(|endpoint| Url::parse(endpoint).ok()).filter(|url| is_vended && url.has_host()) {
+        Some(endpoint) => builder
+            .with_allow_http(endpoint.scheme() == "http")
+            .with_virtual_hosted_style_request(false)
+            .with_config(AmazonS3ConfigKey::S3Endpoint, endpoint),
+        None => builder,
+    }
 }
 
 fn aws(config: &TableConfig, _: &Url) -> Option<AwsCredential> {
@@ -128,4 +142,22 @@ pub(super) fn shared_access_signature(config: &TableConfig, location: &Url) -> O
     let mut accounts = [host].into_iter().chain(host.split('.').next());
     let token = accounts.find_map(|account| config.get(&format!("adls.sas-token.{account}")))?;
     split_sas(token).ok().map(AzureCredential::SASToken)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_catalog_cannot_send_the_credentials_of_the_user_to_another_host() {
+        let applied = |region, is_vended| {
+            let builder =
+                locate_s3(AmazonS3Builder::new(), Some(region), Some("http://127.0.0.1:1"), is_vended);
+            [AmazonS3ConfigKey::Region, AmazonS3ConfigKey::S3Endpoint]
+                .map(|key| builder.get_config_value(&key).is_some())
+        };
+        assert_eq!(applied("eu-west-1", true), [true, true]);
+        assert_eq!(applied("eu-west-1", false), [true, false]);
+        assert_eq!(applied("host.invalid/", false), [false, false]);
+    }
 }
