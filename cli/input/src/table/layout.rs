@@ -202,6 +202,12 @@ fn find_header(shapes: &[Shape]) -> Result<(u64, Option<Doubt>), Error> {
     let is_fuller = |other: &Shape| other.values > names && !other.has_data;
     // In a table of text, nothing but an empty line distinguishes a title from an incomplete header.
     let follows_title = index > 0 && shapes[index - 1].line + 1 == header.line;
+    // A comma in a title can make it wider than the table, and so can a header whose last columns are never filled.
+    if matches!(below, [next, first, ..] if !next.has_data && first.has_data)
+        && below.iter().all(|other| other.fields == below[0].fields && other.fields < header.values)
+    {
+        return Err(Problem::Header("the line below it could be the header too").at(header.line));
+    }
     if header.has_data {
         let has_titles = shapes[..index].iter().any(|title| !title.is_comment);
         let doubt = Doubt::new(below.iter().map(|other| &other.kinds[..]), has_titles);
@@ -233,11 +239,7 @@ fn is_title(shape: &Shape, below: &[Shape]) -> bool {
     let mut values: Vec<usize> = below.iter().map(|other| other.values).collect();
     values.sort_unstable();
     let is_sparse = values.get(values.len() / 2).is_some_and(|median| shape.values * 2 <= *median);
-    // A comma in a title can make it wider than the table.
-    let is_wider = matches!(below, [header, first, ..] if !header.has_data && first.has_data)
-        && below.iter().all(|other| other.fields == below[0].fields && other.fields < shape.values);
     is_sparse
-        || is_wider
         || (shape.values == 1 && below.first().is_some_and(|next| next.values > 2 && !next.has_data))
         || (shape.is_caption && !below.is_empty())
         || (shape.values <= 2

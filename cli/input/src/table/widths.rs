@@ -8,6 +8,9 @@ use super::value::Kind;
 use crate::limits::SAMPLE_ROWS;
 use crate::{Error, Problem};
 
+/// The bit of numbers with a decimal mark, beside those of each [`Kind`].
+const FRACTION: u8 = 1 << 7;
+
 /// The rows with one number of fields.
 struct Width {
     first_line: u64,
@@ -49,6 +52,9 @@ impl Widths {
         let kinds = || {
             row.fields.iter().enumerate().filter_map(|(index, text)| Some((index, Kind::of(text.trim())?)))
         };
+        let fraction = |index: usize, kind| {
+            u8::from(kind == Kind::Number && row.trimmed(index).contains(['.', ','])) * FRACTION
+        };
         if found < self.named {
             let is_truncated =
                 row.is_unterminated && self.widths.last_key_value().is_none_or(|(widest, _)| found < *widest);
@@ -59,14 +65,16 @@ impl Widths {
                 self.single_text.get_or_insert((row.line, found));
             }
             for (index, kind) in kinds() {
-                self.short_kinds.entry((index, kind.bit())).or_insert((row.line, found));
+                self.short_kinds
+                    .entry((index, kind.bit() | fraction(index, kind)))
+                    .or_insert((row.line, found));
             }
             self.short.add(row.line);
         } else if self.complete_rows < SAMPLE_ROWS {
             self.complete_rows += 1;
             kinds()
                 .take_while(|(index, _)| *index < self.header)
-                .for_each(|(index, kind)| self.kinds[index] |= kind.bit());
+                .for_each(|(index, kind)| self.kinds[index] |= kind.bit() | fraction(index, kind));
         }
         let blanks = row.fields.iter().rev().take_while(|text| trim(text).is_empty()).count();
         let width =
@@ -77,7 +85,7 @@ impl Widths {
 
     pub(super) fn finish(&self, warnings: &mut Vec<String>) -> Result<(), Error> {
         // A missing delimiter moves values to the left, into columns of another kind.
-        let is_foreign = |(index, bit): (usize, u8)| self.kinds[index] != 0 && self.kinds[index] & bit == 0;
+        let is_foreign = |(index, bit): (usize, u8)| self.kinds[index] != 0 && self.kinds[index] & bit != bit;
         let shifted =
             self.short_kinds.iter().filter(|(place, _)| is_foreign(**place)).map(|(_, row)| *row).min();
         // So does an unquoted line break in the last column.

@@ -38,7 +38,6 @@ fn uneven_rows_and_unusual_first_rows_are_accepted_if_they_have_one_reading() {
         ("a,b,c\n1,x\n2,z", "{'a':1,'b':'x','c':null}{'a':2,'b':'z','c':null}", "missing in lines 2, 3"),
         ("a,b\n1,x\n2,y,,\n3,z,", "{'a':1,'b':'x'}{'a':2,'b':'y'}{'a':3,'b':'z'}", "line 3 has more fields"),
         ("a,b\n# checked\n1,x", "{'a':1,'b':'x'}", "line 2: a comment"),
-        ("Sample 2,Saturday, 11 May\na,b\n1,2", "{'a':1,'b':2}", "line 1 above the header"),
         ("a,2026-03-01\nx,5", "{'a':'x','2026-03-01':5}", ""),
         ("a,b,7\n1,2,3", "{'a':1,'b':2,'7':3}", ""),
         ("a,b\nx,\"£6,755\"", "{'a':'x','b':6755}", "decimal point"),
@@ -284,4 +283,17 @@ fn a_file_that_is_truncated_after_the_check_is_an_error() {
     let mut records = Vec::new();
     assert!(matches!(reader.read(&mut records), Err(Error::Changed)));
     assert_eq!(records.len(), 1);
+}
+
+#[test]
+fn a_row_of_data_is_not_taken_for_a_note_or_a_header_and_does_not_shift() {
+    for (text, line) in [
+        ("title,author,year\nDune,Herbert,1965\nEmma,Austen,1815\nThe Lord of the Rings,,\n", "line 4"),
+        ("title,author,year\nDune,Herbert,1965\nEmma,Austen,1815\nThe Lord of the Rings,", "line 4"),
+        ("id,quantity,price\n1,2,9.50\n2,3,4.25\n3,7.50\n", "line 4"),
+        ("name,city,zip,note\nAnn,Paris,n/a\nBob,Rome,00100\n", "line 1"),
+    ] {
+        let error = csv(text, "").err().unwrap();
+        assert!(error.contains(line), "{text}: {error}");
+    }
 }

@@ -15,6 +15,10 @@ pub(super) struct Remarks {
     /// The rows with a single text since the last row of data, and whether each reads like a note.
     lines: Vec<(u64, bool)>,
     may_be_truncated: bool,
+    /// The line on which a row would continue the data.
+    next_line: u64,
+    /// Whether the first of `lines` looks like a row of the table: it follows the data at once, and has several fields.
+    may_be_data: bool,
 }
 
 impl Remarks {
@@ -26,19 +30,23 @@ impl Remarks {
             let text = row.values().next().unwrap_or_default();
             let is_prose =
                 text.split(' ').count() >= SENTENCE_WORDS_MIN || text.contains(": ") || text.ends_with(':');
+            if self.lines.is_empty() {
+                self.may_be_data = entry.line == self.next_line && row.fields.len() > 1;
+            }
             self.lines.push((entry.line, is_prose));
             self.may_be_truncated = row.is_unterminated && row.fields.len() == 1;
         } else {
             self.lines.clear();
             if entry.label == Label::None {
                 self.usual = Some(self.usual.unwrap_or(Shape::MAX) & entry.shape);
+                self.next_line = entry.line + 1 + row.fields.as_slice().matches('\n').count() as u64;
             }
         }
     }
 
     pub(super) fn ranks(&self) -> impl Iterator<Item = (u64, Rank)> {
         let (start, rank) = match self.lines.iter().position(|(_, is_prose)| *is_prose) {
-            Some(start) if !self.may_be_truncated => (start, Rank::Certain),
+            Some(start) if !self.may_be_truncated && !self.may_be_data => (start, Rank::Certain),
             Some(start) => (start, Rank::Likely),
             None if self.lines.len() == 1 => (0, Rank::Likely),
             None => (self.lines.len(), Rank::Possible),
