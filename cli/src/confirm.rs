@@ -20,6 +20,13 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if offer(question)? { Ok(()) } else { Err(Failure::refused("cancelled: nothing was changed")) }
 }
 
+/// As [`confirm`], for a command that handles signals: those can end it while it waits for the answer.
+pub(crate) async fn confirm_async(question: &str, yes: bool) -> Result<(), Failure> {
+    let question = question.to_owned();
+    let answer = tokio::task::spawn_blocking(move || confirm(&question, yes)).await;
+    answer.map_err(|error| Failure::io("cannot read the confirmation", error.into()))?
+}
+
 /// Asks whether to do something optional. Without a terminal, the answer is no.
 pub(crate) fn offer(question: &str) -> Result<bool, Failure> {
     if !has_terminal() {

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::{Selection, warn};
 use crate::bench::Progress;
-use crate::confirm::confirm;
+use crate::confirm::confirm_async;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -111,7 +111,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if !args.dry_run {
         // Scripts get only the warnings.
         if !restore.revived().is_empty() && io::stdin().is_terminal() && io::stderr().is_terminal() {
-            confirm("bring back these users and ACLs", args.yes)?;
+            confirm_async("bring back these users and ACLs", args.yes).await?;
         }
         let _progress = Progress::start(context, "restored", Arc::clone(&records));
         let unfinished =

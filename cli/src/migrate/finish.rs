@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::Source;
 use crate::clock;
-use crate::confirm::confirm;
+use crate::confirm::confirm_async;
 use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::table::Table;
@@ -78,7 +78,8 @@ async fn fail_over(context: &Context, args: &Args) -> Result<(Cutover, Vec<Probl
             .note(&format!("records and topics created after {} ({age} ago) may be missing", show_time(ms)));
     }
     let topics = counted(failover.topics() as u64, "topic");
-    confirm(&format!("make {topics} writable, and give up the records that were not copied"), args.yes)?;
+    confirm_async(&format!("make {topics} writable, and give up the records that were not copied"), args.yes)
+        .await?;
     let (cutover, later) = failover.run(args.skip_offsets).await?;
     later.iter().for_each(|problem| tell(&format!("warning: {}", problem.message)));
     problems.extend(later);

@@ -17,6 +17,9 @@ use crate::failure::{Code, Failure};
 use crate::signals::{EndSignals, unless_signal};
 use crate::values::{parse_duration, show_duration, show_size};
 
+/// How long a load waits for a signal before it commits.
+const SIGNAL_GRACE: Duration = Duration::from_millis(100);
+
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Atomic loads")]
 pub(super) struct AtomicArgs {
@@ -61,7 +64,10 @@ pub(super) async fn run(
         () = signals.next() => Err(Failure::interrupted()),
         sent = load.send(context, Defaults::new(args), groups) => sent,
     };
+    // Ctrl-C also ends a pipe, and that may be seen a moment before the signal.
+    let is_interrupted = sent.is_ok() && tokio::time::timeout(SIGNAL_GRACE, signals.next()).await.is_ok();
     let committed = match sent {
+        Ok(()) if is_interrupted => Err(Failure::interrupted()),
         Ok(()) => load.commit(signals).await?,
         failed => failed,
     };

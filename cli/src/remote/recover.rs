@@ -8,7 +8,7 @@ use caudal_client::{
 
 use super::recovery_report::{Partition, Report, Topic};
 use super::schemas;
-use crate::confirm::confirm;
+use crate::confirm::confirm_async;
 use crate::context::{Context, tell};
 use crate::counted::counted;
 use crate::failure::{Failure, one_line};
@@ -66,10 +66,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let selected = select(&store, &args)?;
     if !args.dry_run {
         let topics = counted(selected.len() as u64, "topic");
-        confirm(
+        confirm_async(
             &format!("take over {topics} in {}, which the old cluster can then no longer use", store.url),
             args.yes,
-        )?;
+        )
+        .await?;
     }
     let mut report = Report { dry_run: args.dry_run, verify: args.verify, ..Report::default() };
     let (mut results, mut accepted) = (Vec::new(), Vec::new());
