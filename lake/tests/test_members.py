@@ -57,11 +57,11 @@ def test_a_batch_job_passes_markers_and_aborted_records_and_stops_at_an_open_tra
     wait_for_end(lake, 5)
     unfinished = begin(lake, 3)
     lake.produce({"n": 4})
-    lake.load()
+    assert "stops at an open transaction" in lake.load()
     assert (lake.rows("n"), offsets(lake)) == ([(0,), (1,)], {"0": 5})
     unfinished.commit_transaction(PATIENCE)
     wait_for_end(lake, 8)
-    lake.load()
+    assert "open transaction" not in lake.load()
     assert (lake.rows("n"), offsets(lake)) == ([(0,), (1,), (3,), (4,)], {"0": 8})
 
 

@@ -64,7 +64,7 @@ struct Member<'a> {
 pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Error> {
     let (writer, topic) = job.unless_registry_fails(Box::pin(topic::open(job))).await?;
     if job.options.exit_at_end && ends.is_none() {
-        let found = topic::ends(job, &topic.partitions).await?;
+        let found = topic::goal(job, &topic.partitions).await?;
         if let Some((&partition, &end)) =
             found.iter().find(|&(&partition, &end)| writer.progress().offset(partition) > end)
         {

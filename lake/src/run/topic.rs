@@ -193,6 +193,23 @@ pub(super) async fn ends(job: &Job, partitions: &[i32]) -> Result<Offsets, Error
     offsets(job.client.admin().list_end_offsets(&job.options.topic, partitions, Isolation::Committed).await?)
 }
 
+/// The [`ends`] for `--exit-at-end`. Warns if an open transaction holds back records that exist already.
+pub(super) async fn goal(job: &Job, partitions: &[i32]) -> Result<Offsets, Error> {
+    let topic = &job.options.topic;
+    let written =
+        offsets(job.client.admin().list_end_offsets(topic, partitions, Isolation::Uncommitted).await?)?;
+    let ends = ends(job, partitions).await?;
+    let held: Vec<_> =
+        ends.iter().filter(|(partition, end)| written.get(partition) > Some(end)).map(|(it, _)| it).collect();
+    if !held.is_empty() {
+        tracing::warn!(
+            "this run stops at an open transaction in the partitions {held:?} of {topic}, so later records are not loaded: \
+             see `caudal transaction list`"
+        );
+    }
+    Ok(ends)
+}
+
 fn offsets(listed: EachPartition<ListedOffset>) -> Result<Offsets, Error> {
     listed.into_iter().map(|(partition, listed)| Ok((partition, listed?.offset.unwrap_or(0)))).collect()
 }
