@@ -32,13 +32,18 @@ jobs:
     needs: check
     uses: ./.github/workflows/ci.yml
 
-  publish:
+  # Each architecture is built and tried on its own hardware. Nothing is published unless both succeed.
+  build:
     needs: test
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    permissions:
-      contents: write
-      packages: write
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
     steps:
       # The build's version includes the number of commits.
       - uses: actions/checkout@v5
@@ -47,7 +52,11 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - name: Build the archive, the Debian package and their checksums
+      # CI runs only on x86-64.
+      - name: Run the quick suite
+        if: matrix.architecture != 'amd64'
+        run: cargo test --locked --workspace && cargo clean
+      - name: Build the archive and the Debian package
         run: packages/release.sh "$RUNNER_TEMP/dist"
       - name: Try the archive and the Debian package
         run: |
@@ -58,24 +67,62 @@ jobs:
       # The context replaces the Dockerfile's first stage, so that the image has the same binaries as the archive.
       - name: Build the image
         run: |
+          tag=$IMAGE:${GITHUB_REF_NAME#v}-$ARCHITECTURE
           packages/image.sh target/release/caudal "$RUNNER_TEMP/stage/image"
           docker buildx build --load --file packages/Dockerfile --build-context "build=$RUNNER_TEMP/stage" \
-            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --tag "$IMAGE:${GITHUB_REF_NAME#v}" .
-          docker run --rm "$IMAGE:${GITHUB_REF_NAME#v}" --check
-      - name: Push the image
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --tag "$tag" .
+          docker run --rm "$tag" --check
+          docker save --output "$RUNNER_TEMP/image.tar" "$tag"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-${{ matrix.architecture }}
+          path: |
+            ${{ runner.temp }}/dist
+            ${{ runner.temp }}/image.tar
+          if-no-files-found: error
+          overwrite: true
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: release-*
+          path: ${{ runner.temp }}
+      - name: Collect the files and their checksums
+        working-directory: ${{ runner.temp }}
+        run: |
+          mkdir dist
+          mv release-*/dist/caudal* dist/
+          cat release-*/dist/SHA256SUMS >dist/SHA256SUMS
+          cd dist && sha256sum --check SHA256SUMS
+      - name: Push the images, and one tag for both architectures
         env:
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
         run: |
+          tag=$IMAGE:${GITHUB_REF_NAME#v}
           docker login "${IMAGE%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
-          docker push "$IMAGE:${GITHUB_REF_NAME#v}"
+          for architecture in amd64 arm64; do
+            docker load --input "$RUNNER_TEMP/release-$architecture/image.tar"
+            docker push "$tag-$architecture"
+          done
+          docker buildx imagetools create --tag "$tag" "$tag-amd64" "$tag-arm64"
       - name: Publish the release
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          digest=$(docker inspect --format '{{index .RepoDigests 0}}' "$IMAGE:${GITHUB_REF_NAME#v}")
+          digest=$(docker buildx imagetools inspect --format '{{json .Manifest}}' "$IMAGE:${GITHUB_REF_NAME#v}" | jq --exit-status --raw-output .digest)
           {
-            echo "Container image: \`$IMAGE:${GITHUB_REF_NAME#v}\` (\`${digest#*@}\`)"
+            echo "Container image: \`$IMAGE:${GITHUB_REF_NAME#v}\` (\`$digest\`)"
             packages/release-notes.sh "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/"
           } >"$RUNNER_TEMP/notes.md"
           gh release create "$GITHUB_REF_NAME" "$RUNNER_TEMP"/dist/* --verify-tag \
