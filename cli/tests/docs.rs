@@ -1,12 +1,13 @@
-//! `docs/reference/cli.md` must name every command, and no command or flag that does not exist.
+//! `docs/reference/cli.md` and `docs/reference/cli-json.md` must name every command, and no command or flag that does not exist.
 //!
-//! The page does not repeat `--help`; `cli/src/tests.rs` checks that every flag has help text.
+//! The pages do not repeat `--help`; `cli/src/tests.rs` checks that every flag has help text.
 
 use std::collections::BTreeSet;
 
 use clap::Command;
 
 const DOCS: &str = include_str!("../../docs/reference/cli.md");
+const JSON_DOCS: &str = include_str!("../../docs/reference/cli-json.md");
 
 /// The flags of a command and of its subcommands, as `-x` and `--long`.
 fn flags(command: &Command) -> BTreeSet<String> {
@@ -116,6 +117,15 @@ fn every_subcommand_is_named_in_the_section_of_its_command() {
 #[test]
 fn every_command_and_flag_that_is_named_exists() {
     assert_eq!(unknown_names(DOCS), Vec::<String>::new());
+    assert_eq!(unknown_names(JSON_DOCS), Vec::<String>::new());
+}
+
+#[test]
+fn the_json_page_names_every_command_that_prints_json() {
+    let named: BTreeSet<_> = spans(JSON_DOCS).iter().filter_map(|span| span.split(" --").next()).collect();
+    let mut missing = leaves(&caudal_cli::command(), "caudal");
+    missing.retain(|path| !named.contains(path.as_str()));
+    assert_eq!(missing, ["caudal completions"]);
 }
 
 /// Every command line in the page's shell examples is valid.
