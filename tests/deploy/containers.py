@@ -42,20 +42,29 @@ def get(url, headers=(), context=None):
         return 0, str(error)
 
 
+def lay_out_image(directory):
+    """Creates the image's files in `directory`/image, with an empty caudal-lake."""
+    image, binaries = directory / "image", directory / "bin"
+    binaries.mkdir()
+    (binaries / "caudal").symlink_to(BINARY)
+    (binaries / "caudal-lake").touch()
+    run(PACKAGES / "image.sh", binaries / "caudal", image)
+    add_libraries(BINARY, image)
+    return image
+
+
+def add_libraries(program, root):
+    """Copies a program's shared libraries. Unlike a release's binary, one for tests is not static."""
+    for library in re.findall(r"/\S+", subprocess.run(["ldd", program], capture_output=True, text=True).stdout):
+        run("install", "-D", library, f"{root}{library}")
+
+
 class Engine:
     """Starts containers, each on the next unused host of a network."""
 
     def __init__(self, directory, network):
         self.directory, self.unused, self.containers = directory, list(network.hosts), []
-        self.image = directory / "image"
-        binaries = directory / "bin"
-        binaries.mkdir()
-        (binaries / "caudal").symlink_to(BINARY)
-        (binaries / "caudal-lake").touch()
-        run(PACKAGES / "image.sh", binaries / "caudal", self.image)
-        # A binary for tests is not static.
-        for library in re.findall(r"/\S+", subprocess.run(["ldd", BINARY], capture_output=True, text=True).stdout):
-            run("install", "-D", library, f"{self.image}{library}")
+        self.image = lay_out_image(directory)
         for name in ("proc", "dev"):
             (self.image / name).mkdir()
         # Like DNS, return every address of a name.

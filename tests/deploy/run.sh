@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks the Helm chart, the Compose file, the release files and the workflows. No container engine is used: the rendered commands
-# run in namespaces. Needs root, kcat, dpkg-dev, and helm, docker-compose and actionlint in PATH or micromamba to install them.
+# Checks the image, the Helm chart, the Compose file, the release files and the workflows. The image runs under Podman, and the
+# chart's rendered commands in namespaces. Needs root, kcat, dpkg-dev, podman with runc, netavark, aardvark-dns and iptables, and
+# helm, docker-compose and actionlint in PATH or micromamba to install them.
 # usage: run.sh [PYTEST_ARGUMENT…]
 # CAUDAL_BIN names a binary; without it, one is built.
 set -Eeuo pipefail
