@@ -6,7 +6,7 @@ import math
 from collections import Counter
 
 from tests.faults import transaction_check
-from tests.soak import log_load, queue_load
+from tests.soak import http_load, log_load, queue_load
 
 
 def by_partition(records):
@@ -16,8 +16,9 @@ def by_partition(records):
 class Checks:
     """`reference` is the view of a consumer that has followed all topics. It is checked like any other."""
 
-    def __init__(self, writes, log, queue, reference):
+    def __init__(self, writes, log, queue, deleted, reference):
         self.writes, self.log, self.queue, self.transactions = writes, log, queue, log.transactions.transactions
+        self.deleted = deleted
         self.reference = {topic: by_partition(records) for topic, records in reference.records.items()}
         self.versions = log.versions({record.value for record in reference.records[log_load.TOPIC]})
 
@@ -29,6 +30,9 @@ class Checks:
             "transactions": (self.atomicity, log_load.TOPIC in view.records and view.is_complete),
             "offsets": (self.offsets, view.offsets is not None),
             "queue": (self.unfinished_tasks, view.waiting is not None),
+            "responses": (self.responses, http_load.TOPIC in view.records),
+            "follower fetching": (self.follower_fetching, view.from_followers is not None),
+            "objects": (self.repairs, view.objects is not None),
         }
         return checks | {name: check for name, (check, applies) in optional.items() if applies}
 
@@ -50,6 +54,23 @@ class Checks:
             if found != (expected if view.is_complete else expected[: len(found)]):
                 first = next(pair for pair in itertools.zip_longest(found, expected) if pair[0] != pair[1])
                 yield f"misplaced: found {first[0]!s:.120}, where the follower read {first[1]!s:.120}"
+
+    def responses(self, view):
+        """Each record is where its HTTP response said, even if a retry has stored it elsewhere too."""
+        writes = self.writes[http_load.TOPIC]
+        stored = {(record.partition, record.offset): record.value for record in view.records[http_load.TOPIC]}
+        for value in writes.required(view):
+            if stored.get(writes.positions[value]) != value:
+                yield f"wrong response: {value} is not at {writes.positions[value]}"
+
+    @staticmethod
+    def follower_fetching(view):
+        """A fault may send the consumer to the leaders, but not for good."""
+        if not any(view.from_followers[len(view.from_followers) // 2 :]):
+            yield "only leaders: no follower replica served a record in the second half of the run"
+
+    def repairs(self, view):
+        yield from (f"not repaired: {name}" for name, contents in self.deleted.items() if view.objects.get(name) != contents)
 
     def table(self, view):
         """Each key has its last acknowledged value or a later one, and no value is there twice or without its transaction."""

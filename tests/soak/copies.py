@@ -4,6 +4,7 @@ import json
 import math
 import os
 import random
+import re
 import sys
 import time
 import urllib.request
@@ -12,10 +13,11 @@ from pathlib import Path
 
 from lake.tests import duck
 from testbed import Broken, buckets, free_ports, tiered
-from tests.soak import log_load, schema_load, views
-from tests.soak.site import ADMIN, USER, Program
+from tests.soak import http_load, log_load, schema_load, views
+from tests.soak.site import ADMIN, USER, Program, rack_of
 from tests.soak.views import Record, View
 from tests.soak.workload import Workload
+from tests.tiered import objects
 
 BACKUP_INTERVAL, RUNS_KEPT, SCAN_INTERVAL = 45, 20, 120
 LIBRDKAFKA_READER = Path(__file__).parents[1] / "faults/librdkafka_reader.py"
@@ -32,7 +34,7 @@ def samples(address, name):
 
 
 class Readers(Workload):
-    """Two consumers follow the topics, over gRPC and Kafka's protocol. A third reads a partition from the bucket again and again."""
+    """Three consumers follow the topics: over gRPC, and over Kafka's protocol with and without a rack. A fourth reads from the bucket."""
 
     def __init__(self, site, topics):
         super().__init__(site)
@@ -40,6 +42,7 @@ class Readers(Workload):
         self.grpc = Program(site, "follower", site.binary, "consume", *topics, "--profile", USER, "--timeout", "60s", *views.FORMAT)
         arguments = (site.addresses("kafka"), log_load.TOPIC, str(log_load.PLAIN[-1] + 1), "read_committed")
         self.kafka = Program(site, "kafka-follower", sys.executable, "-B", LIBRDKAFKA_READER, *arguments)
+        self.rack = Program(site, "rack-follower", *self.kafka.command, rack_of(site.hosts[0]))
         self.repeat(self.scan, SCAN_INTERVAL)
 
     def scan(self):
@@ -54,7 +57,7 @@ class Readers(Workload):
             self.scans.append(View(f"cold read {len(self.scans) + 1}", views.parse(out.decode(), [log_load.TOPIC]), began=-math.inf))
 
     def progress(self):
-        return {f"bytes of the {program.name}": program.output.stat().st_size for program in (self.grpc, self.kafka)}
+        return {f"bytes of the {program.name}": program.output.stat().st_size for program in (self.grpc, self.kafka, self.rack)}
 
     def views(self, source):
         """The first has every record that was ever stored."""
@@ -69,10 +72,12 @@ class Readers(Workload):
             return all(set(found).issuperset(last) for found, last in zip(records.values(), ends)) and records
 
         found = []
-        for program, parse in ((self.grpc, lambda text: views.parse(text, self.topics)), (self.kafka, read_kafka)):
+        for program, parse in ((self.grpc, lambda text: views.parse(text, self.topics)), (self.kafka, read_kafka), (self.rack, read_kafka)):
             records = self.site.door.wait_until(f"the {program.name} reaches the end", lambda at=(program, parse): caught_up(*at), 3)
             program.kill()
             found.append(View(program.name, records, ended=-math.inf))
+        found[-1].from_followers = [int(count) for count in re.findall(r"from followers: (\d+)", self.rack.log.read_text())]
+        print(f"follower replicas served at least {sum(found[-1].from_followers):,} records", flush=True)
         if not self.scans:
             raise Broken("no cold read succeeded")
         return found + self.scans
@@ -152,19 +157,20 @@ class Standby(Workload):
 
 
 class Lake(Workload):
-    """An append table of the validated topic, which outlasts its retention, and an upsert table of the compacted one."""
+    """Append tables of the HTTP topic and of the validated one, whose retention it outlasts, and an upsert table of the compacted one."""
 
     def __init__(self, site, _topics):
         super().__init__(site)
         self.url, self.metrics, config = f"{site.bucket.url}/lake", f"127.0.0.1:{free_ports(1)[0]}", site.directory / "lake.toml"
         tables = f'[[table]]\ntopic = "{schema_load.TOPIC}"\n[[table]]\ntopic = "{log_load.TABLE}"\nmode = "upsert"\n'
+        tables += f'[[table]]\ntopic = "{http_load.TOPIC}"\n'
         config.write_text(f'to = "{self.url}"\ncommit_interval = "5s"\nsnapshot_age_min = "1m"\nsession_timeout = "10s"\n{tables}')
         self.command = (os.environ["CAUDAL_LAKE_BIN"], "run", "--config", config, "--profile", USER)
         self.program = Program(site, "lake", *self.command, "--metrics", self.metrics)
 
     def progress(self):
         commits = samples(self.metrics, "caudal_lake_commits_total")
-        return {"commits of the slower table": min(commits) if len(commits) == 2 else 0}
+        return {"commits of the slowest table": min(commits) if len(commits) == 3 else 0}
 
     def views(self, _source):
         self.program.kill()
@@ -181,18 +187,21 @@ class Lake(Workload):
                 return [Record(*row) for row in connection.execute(query).fetchall()]
 
             appended = rows(schema_load.TOPIC, "''", "id::text")
+            posted = rows(http_load.TOPIC, "decode(_src_key)", """'{"id":"' || id || '"}'""")
             upserted = rows(log_load.TABLE, "decode(_src_key)", """'{"write":"' || "write" || '"}'""")
         if len({record.key for record in upserted}) != len(upserted):
             raise Broken("the upsert table has several rows for one key")
-        return [View("lake", {schema_load.TOPIC: appended, log_load.TABLE: upserted}, ended=-math.inf)]
+        return [View("lake", {schema_load.TOPIC: appended, http_load.TOPIC: posted, log_load.TABLE: upserted}, ended=-math.inf)]
 
 
-def recover_from_bucket(site, topics):
+def recover_from_bucket(site, topics, deleted):
     """Destroys the cluster, and returns the view of a new one that has only the bucket."""
     for topic in topics:
         tiered.wait_for(site.cluster, topic, "remote_end")
+    # Before the verification, which would repair them.
+    repaired = {name: objects.request(site.bucket, "GET", name) for name in deleted}
     site.cluster.must("remote", "verify", "--timeout", "60s")
     tiered.destroy(site.cluster)
     cluster = site.other_cluster("recovered", f"remote.url={site.bucket.url}/tiered")
     cluster.must("remote", "recover", "--all", "--force", "--yes")
-    return View("bucket", views.read_topics(cluster, topics))
+    return View("bucket", views.read_topics(cluster, topics), objects=repaired)

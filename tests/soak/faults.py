@@ -6,13 +6,21 @@ import signal
 import time
 from collections import Counter
 
-from testbed import Broken
+from testbed import Broken, buckets
 from tests.faults import mixed_load, netcuts
 from tests.soak import log_load
-from tests.soak.site import DEAD_AFTER
+from tests.soak.site import DEAD_AFTER, LOCAL_RETENTION
+from tests.tiered import objects
 
 OUTAGES = ("closed", "hanging", "lossy")
 CUTS = ("cut", "unheard", "deaf", "peers", "bridge", "lossy")
+
+
+def last_committed(paths):
+    """Of one partition's uploads, the last but one, unless it may be an orphan. The last one shows that its number was committed."""
+    paths = sorted(paths)
+    numbers = [objects.RECORDS.search(path).groups()[:3] for path in paths]
+    return paths[-2] if len(paths) > 1 and numbers.count(numbers[-2]) == 1 else None
 
 
 class Faults:
@@ -21,11 +29,13 @@ class Faults:
     def __init__(self, site, seed, copies):
         self.site, self.cluster, self.rng, self.copies = site, site.cluster, random.Random(seed), copies
         self.survivor, self.spares_survivor, self.counts = site.cluster.brokers[0], False, Counter()
+        # The original contents of the deleted objects, by name.
+        self.deleted = {}
 
     def round(self):
         """Each kind of fault, in a random order. A round adds one broker to the four, and removes one."""
         kinds = [self.kill, self.kill, self.pause, self.pause, self.partition, self.partition, self.partition, self.absence]
-        kinds += [self.wipe, self.add, self.remove, self.outage, self.kill_all, self.kill_copies]
+        kinds += [self.wipe, self.add, self.remove, self.outage, self.delete_objects, self.kill_all, self.kill_copies]
         return self.rng.sample(kinds, len(kinds))
 
     def inject(self, fault):
@@ -34,7 +44,7 @@ class Faults:
             return None
         self.counts[fault.__name__] += 1
         # Losing a second copy of the data before the first one is replaced would excuse a loss.
-        if fault in (self.wipe, self.remove, self.add, self.kill_copies):
+        if fault in (self.wipe, self.remove, self.add, self.delete_objects, self.kill_copies):
             self.cluster.wait_until_well()
         is_brief = fault in (self.kill, self.kill_all, self.pause, self.partition, self.wipe)
         state = self.site.gateway.state = self.rng.choice(OUTAGES) if is_brief and self.rng.random() < 0.3 else "up"
@@ -93,6 +103,27 @@ class Faults:
         self.site.gateway.state = state = self.rng.choice(OUTAGES)
         return f"the bucket is {state} for {self.sleep(20, 40)}"
 
+    def delete_objects(self):
+        """One new object of each partition. Local retention is suspended meanwhile, so that the replicas still have its records."""
+        topic, written = self.cluster.json("topic", "describe", log_load.TOPIC)["topics"][0], self.site.gateway.written
+        self.cluster.must("topic", "alter", log_load.TOPIC, "--set", "local.retention.ms=1h")
+        earlier, paths = written.copy(), set()
+
+        def new_object(partition):
+            path = last_committed(it for it in written.copy() if f"/{topic['topic_id']}/{partition}/" in it and objects.RECORDS.search(it))
+            return path not in earlier and path
+
+        for partition in range(len(topic["partitions"])):
+            paths.add(path := self.cluster.wait_until(f"partition {partition} has a new object", lambda at=partition: new_object(at), 1))
+            name = path.removeprefix(f"/{buckets.BUCKET}/")
+            self.deleted[name] = objects.request(self.site.bucket, "GET", name)
+            written.remove(path)
+            objects.request(self.site.bucket, "DELETE", name)
+        began = time.monotonic()
+        self.cluster.must("topic", "alter", log_load.TOPIC, "--set", LOCAL_RETENTION)
+        self.cluster.wait_until(f"the brokers upload {sorted(paths)} again", lambda: paths <= written, 1)
+        return f"delete {len(paths)} objects, which are uploaded again after {time.monotonic() - began:.0f} s"
+
     def wipe(self):
         """Half of the time, a broker is killed during the takeover."""
         broker = self.victim(False)
@@ -105,10 +136,7 @@ class Faults:
 
     def add(self):
         """Returns when balancing has begun, so that the next fault meets moving replicas."""
-        taken = [self.site.host_of[broker] for broker in self.cluster.brokers]
-        broker = self.site.new_broker(next(host for host in self.site.hosts if host not in taken))
-        self.cluster.brokers.append(broker)
-        broker.start()
+        broker = self.site.add_broker()
 
         def has_replicas():
             return any(node["node_id"] == broker.node and node["replicas"] for node in self.cluster.json("cluster", "nodes")["nodes"])

@@ -1,4 +1,4 @@
-"""A secured cluster serves every kind of client at once, while its brokers, its network and its bucket fail.
+"""A secured cluster grows from one broker and serves every kind of client at once, while its brokers, its network and its bucket fail.
 
 usage: tests/soak/run.sh MINUTES [SEED]
 
@@ -22,10 +22,11 @@ from pathlib import Path
 from testbed import Broken, lifeline, wait_until
 from testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
-from tests.soak import copies, log_load, planted, views
+from tests.soak import copies, growth, log_load, planted, views
 from tests.soak.checks import Checks
 from tests.soak.cloud_load import KinesisLoad, PubsubLoad
 from tests.soak.faults import Faults
+from tests.soak.http_load import HttpLoad
 from tests.soak.queue_load import QueueLoad
 from tests.soak.resources import Resources
 from tests.soak.schema_load import SchemaLoad
@@ -39,8 +40,9 @@ class Soak:
     def __init__(self, site, seed):
         self.site, self.began = site, time.monotonic()
         self.log, self.queue = log_load.LogLoad(site), QueueLoad(site)
-        self.producers = [self.log, self.queue, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site)]
+        self.producers = [self.log, self.queue, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
         self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
+        self.topics = [*self.writes, log_load.TABLE, "__audit"]
         self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups)]
         self.readers, self.lake, self.standby, _ = self.copies
         self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program])
@@ -74,9 +76,13 @@ class Soak:
         wait_until("every client makes progress", have_all_grown, seconds=self.site.cluster.patience, interval=0.5, details=details)
         return f"{stuck[0]} after {time.monotonic() - began:.0f} s"
 
+    def grow(self):
+        self.say(f"one broker; last to begin: {self.wait_for_progress()}")
+        for happened in growth.steps(self.site, self.topics):
+            self.say(f"{happened}; last to resume: {self.wait_for_progress()}")
+
     def inject_faults(self, minutes):
         """Completes at least one round. Resources are sampled after the first third of the time, and after that round."""
-        self.wait_for_progress()
         began, resources, rounds = time.monotonic(), None, 0
         while True:
             for fault in self.faults.round():
@@ -102,20 +108,19 @@ class Soak:
         alive = {broker.node for broker in cluster.brokers}
         cluster.wait_until("replaced brokers have retired", lambda: set(mixed_load.members(cluster)) == alive, 1)
         cluster.wait_until_well()
-        for nodes in mixed_load.placements(cluster, *self.writes, log_load.TABLE, "__groups", "__schemas", "__audit"):
-            if len(alive.intersection(nodes)) < 3:
-                yield f"the cluster reports that it is healthy, but a partition has only the replicas {nodes}"
+        yield from (f"the cluster reports that it is healthy, but {it}" for it in growth.under_replicated(cluster, self.topics))
 
     def take_views(self):
+        door = self.site.door
+        door.address = self.site.cluster.address
         for load in (*self.producers, *self.copies):
             load.finish()
-        door = self.site.door
         door.must("cluster", "scrub", "--timeout", "60s")
         source = views.View("cluster", views.read_topics(door, [*self.writes, log_load.TABLE]), offsets=views.read_offsets(door))
         found = [view for copy in self.copies for view in copy.views(source)]
         source.waiting = views.drain_queue(door)
         tiered_topics = [topic for topic, writes in self.writes.items() if writes.retention == math.inf]
-        return [*found, source, copies.recover_from_bucket(self.site, tiered_topics)]
+        return [*found, source, copies.recover_from_bucket(self.site, tiered_topics, self.faults.deleted)]
 
     def history_violations(self, view):
         """`check-history` also checks the order and the acknowledged offsets of the plain records. Without one, it must fail."""
@@ -128,6 +133,7 @@ class Soak:
                 yield f"check-history exited with {done.returncode}, not {expected}: {done.stdout}"
 
     def run(self, minutes):
+        self.grow()
         resources = self.inject_faults(minutes)
         violations = list(self.healing_violations())
         self.say(f"the cluster is healthy after {dict(self.faults.counts)}")
@@ -140,12 +146,13 @@ class Soak:
             print(f"resource use is not checked in runs of less than {LEVELLING_MINUTES} minutes")
         print(*violations, sep="\n", end="\n" if violations else "", flush=True)
         taken = self.take_views()
-        checks = Checks(self.writes, self.log, self.queue, taken[0])
+        checks = Checks(self.writes, self.log, self.queue, self.faults.deleted, taken[0])
         for view in taken:
             violations += checks.violations(view)
         sizes = (f"{view.name} {sum(map(len, view.records.values())):,}" for view in taken if view not in self.readers.scans)
         self.say(f"checked {len(self.readers.scans)} cold reads, and the records of: {', '.join(sizes)}")
         violations += self.history_violations(taken[0])
+        violations += [f"a valid write was rejected: {it}" for writes in self.writes.values() for it in writes.rejections[:10]]
         logs = [*self.site.directory.glob("*.log"), *self.site.directory.glob("*-*/broker1.log")]
         violations += [f"{log.name} reports a panic" for log in logs if b"panicked" in log.read_bytes()]
         if violations:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from testbed import Broken
-from tests.soak import log_load, queue_load
+from tests.soak import http_load, log_load, queue_load
 
 
 def with_records(view, topic, records):
@@ -47,7 +47,22 @@ def in_queue(_checks, view, _name):
     yield "skipped", replace(with_records(view, queue_load.DEAD, []), waiting=set())
 
 
+def in_responses(checks, view, _name):
+    if checks.writes[http_load.TOPIC].required(view):
+        yield "wrong response", with_records(view, http_load.TOPIC, [it._replace(offset=it.offset + 1) for it in view.records[http_load.TOPIC]])
+
+
+def in_follower_fetching(_checks, view, _name):
+    yield "only leaders", replace(view, from_followers=view.from_followers + [0] * len(view.from_followers))
+
+
+def in_objects(_checks, view, _name):
+    yield "not repaired", replace(view, objects={})
+    yield "not repaired", replace(view, objects={name: contents[:-1] for name, contents in view.objects.items()})
+
+
 PLANTS = {log_load.TABLE: in_table, "transactions": in_transactions, "offsets": in_offsets, "queue": in_queue}
+PLANTS |= {"responses": in_responses, "follower fetching": in_follower_fetching, "objects": in_objects}
 
 
 def prove(checks, views):

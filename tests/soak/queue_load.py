@@ -39,7 +39,7 @@ class QueueLoad(Workload):
         site.create_tiered(DEAD, 1)
         options = ("--order", "key", "--dead-letter-topic", DEAD, "--max-attempts", "100", "--lease", "5s", "--backoff", "200ms")
         site.door.must("--profile", USER, "queue", "create", QUEUE, "--topic", TOPIC, *options)
-        self.producer, addresses = kafka_producer(site, enable_idempotence=True), site.door.address.split(",")
+        self.producer, addresses = kafka_producer(site, enable_idempotence=True), site.addresses("grpc").split(",")
         self.producing = self.repeat(self.produce, 0.1)
         for name, order in (("first", addresses), ("second", addresses[::-1])):
             self.repeat(functools.partial(self.work, name, Cluster(*order, patience=15, login=Login(USER))), 0.2, until=self.drained)

@@ -34,7 +34,7 @@ class SchemaLoad(Workload):
         self.schema, self.numbers, self.rejected = (0, -1), itertools.count(), 0
         self.evolve()
         settings = ("-c", "schema.validation.value=full", "-c", f"retention.ms={RETENTION}s")
-        site.door.must("topic", "create", TOPIC, "-p", "2", "-r", "3", *SMALL_SEGMENTS, *settings)
+        site.door.must("topic", "create", TOPIC, "-p", "2", *SMALL_SEGMENTS, *settings)
         self.valid, self.invalid = kafka_producer(site, enable_idempotence=True), kafka_producer(site)
         self.repeat(self.produce, 0.1)
         self.repeat(self.produce_invalid, 1)

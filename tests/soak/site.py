@@ -14,16 +14,26 @@ from testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifelin
 from testbed.gateway import gateway
 from tests.faults import network
 
-HOSTS, FOUNDERS = 5, 3
+HOSTS, SEEDS = 5, 3
 SWITCH = f"{network.NET}.254"
 PORTS = {"grpc": 7171, "peer": 7172, "http": 7173, "registry": 7174, "kafka": 9092, "kinesis": 4567}
 USER, ADMIN, PASSWORD = "billing", "standby", "a dummy password"
 DEAD_AFTER, CACHE_MIB = 20, 32
 # A dozen programs share the cores, so no broker polls.
 SETTINGS = ("shards=2", "poll_us=0", f"remote.cache_bytes={CACHE_MIB << 20}")
+LOCAL_RETENTION = "local.retention.ms=30s"
 # The options of `caudal topic create`. These topics retain everything, but only their last seconds take disk space.
-TIERED = ("-r", "3", *(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", "local.retention.ms=30s")))
+TIERED = tuple(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", LOCAL_RETENTION))
 SMALL_SEGMENTS = ("--config=segment.bytes=1MiB", "--config=segment.ms=20s")
+
+
+def basic_login(user):
+    return {"Authorization": "Basic " + base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()}
+
+
+def rack_of(host):
+    """Each host has its own, so that racks do not restrict where replicas move."""
+    return f"rack-{host.address.split('.')[-1]}"
 
 
 class Program:
@@ -52,14 +62,14 @@ class Program:
 
 
 class Site:
-    """`cluster` has the present members. `door` has the addresses of all hosts, as a client's configuration would."""
+    """`cluster` has the present members, at first one. `door` is a client's configuration: that broker, and all hosts once it grows."""
 
     def __init__(self, stack, binary, directory):
         self.stack, self.binary, self.directory, self.programs = stack, binary, directory, []
         self.hosts = stack.enter_context(network.Network(HOSTS)).hosts
         self.bucket = stack.enter_context(buckets.minio(directory / "minio"))
         self.gateway = stack.enter_context(gateway(self.bucket.port, SWITCH))
-        self.door, self.host_of = Remote(binary, self.addresses("grpc")), {}
+        self.door, self.host_of = Remote(binary, self.addresses("grpc").split(",")[0]), {}
         self.door.must("security", "init", "--cluster-key", str(directory / "key"))
         os.environ.update(
             AWS_ENDPOINT_URL=f"http://{SWITCH}:{self.gateway.port}",
@@ -69,7 +79,8 @@ class Site:
             GRPC_ENABLE_FORK_SUPPORT="0",
             no_proxy=",".join(["127.0.0.1", SWITCH, *(host.address for host in self.hosts)]),
         )
-        self.cluster = stack.enter_context(closing(Cluster([self.new_broker(host) for host in self.hosts[: FOUNDERS + 1]])))
+        self.seeds = "cluster.seeds=" + ",".join(self.addresses("peer").split(",")[:SEEDS])
+        self.cluster = stack.enter_context(closing(Cluster([self._new_broker(self.hosts[0])])))
         self.cluster.patience = self.door.patience = 300
         self.cluster.start()
         self.cluster.wait_until_well()
@@ -79,10 +90,17 @@ class Site:
     def addresses(self, listener):
         return ",".join(f"{host.address}:{PORTS[listener]}" for host in self.hosts)
 
-    def new_broker(self, host):
-        seeds = ",".join(self.addresses("peer").split(",")[:FOUNDERS])
+    def add_broker(self):
+        taken = [self.host_of[broker] for broker in self.cluster.brokers]
+        broker = self._new_broker(next(host for host in self.hosts if host not in taken), self.seeds)
+        self.cluster.brokers.append(broker)
+        broker.start()
+        return broker
+
+    def _new_broker(self, host, *more):
         settings = [f"{name}.listen={host.address}:{port}" for name, port in PORTS.items()]
-        settings += [*SETTINGS, f"cluster.seeds={seeds}", f"remote.url={self.bucket.url}/tiered", "remote.upload_interval=15s"]
+        settings += [*SETTINGS, *more, f"remote.url={self.bucket.url}/tiered", "remote.upload_interval=15s"]
+        settings += [f"node.rack={rack_of(host)}", "kafka.follower_fetching=true"]
         data = self.directory / f"broker{len(self.host_of) + 1}"
         broker = Broker(self.binary, data, f"{data}.log", host.enter, settings)
         self.host_of[broker] = host
@@ -105,6 +123,7 @@ class Site:
         self.door.must("access", "allow", USER, "all", "*", "--group", "*", "--transactional-id", "*")
         self.ca = self.directory / "ca.pem"
         self.ca.write_bytes(self.door.must("security", "authority", "--pem"))
+        self.tls = ssl.create_default_context(cafile=self.ca)
         login = {"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": USER, "sasl.password": PASSWORD}
         security = {"security.protocol": "SASL_SSL", "ssl.ca.location": str(self.ca), **login}
         os.environ["LIBRDKAFKA_SETTINGS"] = json.dumps(security)
@@ -112,10 +131,9 @@ class Site:
 
     def cached_mib(self, broker):
         """The size of a broker's remote cache, or None while it is paused or cut off."""
-        login = {"Authorization": "Basic " + base64.b64encode(f"{ADMIN}:{PASSWORD}".encode()).decode()}
-        request = urllib.request.Request(f"https://{self.host_of[broker].address}:{PORTS['http']}/metrics", headers=login)
+        request = urllib.request.Request(f"https://{self.host_of[broker].address}:{PORTS['http']}/metrics", headers=basic_login(ADMIN))
         try:
-            with urllib.request.urlopen(request, timeout=3, context=ssl.create_default_context(cafile=self.ca)) as response:
+            with urllib.request.urlopen(request, timeout=3, context=self.tls) as response:
                 lines = response.read().decode().splitlines()
         except (OSError, HTTPException):
             return None

@@ -27,6 +27,10 @@ class View:
     # By group, and what the queue still delivers; None if the view has no positions.
     offsets: dict[str, int] | None = None
     waiting: set[str] | None = None
+    # Of a consumer with a rack: how many records it received from follower replicas, in each interval of its statistics.
+    from_followers: list[int] | None = None
+    # Of the bucket: the present contents of the objects that a fault deleted, by name.
+    objects: dict[str, bytes] | None = None
 
     @property
     def is_complete(self):

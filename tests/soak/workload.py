@@ -12,6 +12,8 @@ class Writes:
 
     def __init__(self, retention=math.inf):
         self.retention, self.attempts, self.sent_at, self.acknowledged_at = retention, Counter(), {}, {}
+        # If the client notes them: the acknowledged partition and offset by value, and the errors that call a valid write invalid.
+        self.positions, self.rejections = {}, []
 
     def send(self, value, attempts=1):
         self.sent_at.setdefault(value, time.monotonic())
