@@ -1,5 +1,5 @@
-//! A running broker exports every metric that the Grafana dashboard, the alerts and the monitoring guide name, and the guide
-//! documents every metric that it exports.
+//! A running broker exports every metric that the Grafana dashboard, the alerts and the manual name, and the reference
+//! describes every metric that it exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,15 +66,18 @@ fn the_dashboard_shows_the_requests_of_every_listener() {
 #[test]
 fn the_page_explains_every_metric_with_its_type_and_no_other() {
     let shown = shown();
-    let page = file("docs/guides/monitoring.md");
+    let page = file("docs/reference/metrics.md");
     let rows = page.lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.split('|');
         let name = cells.next()?.trim().trim_end_matches('`').to_owned();
-        shown_kind(cells.next()?.trim()).map(|kind| (name, kind.to_owned()))
+        let kind = shown_kind(cells.next()?.trim())?;
+        assert!(cells.nth(1).is_some_and(|meaning| !meaning.trim().is_empty()), "{name} is not described");
+        Some((name, kind.to_owned()))
     });
     assert_eq!(rows.collect::<BTreeMap<_, _>>(), shown);
-    let unknown: Vec<String> = named(&page).into_iter().filter(|name| !shown.contains_key(name)).collect();
-    assert_eq!(unknown, [] as [String; 0], "the page names what is not there");
+    let names = named(&(page + &file("docs/guides/monitoring.md")));
+    let unknown: Vec<String> = names.into_iter().filter(|name| !shown.contains_key(name)).collect();
+    assert_eq!(unknown, [] as [String; 0], "the manual names a metric that does not exist");
 }
 
 fn shown_kind(cell: &str) -> Option<&str> {

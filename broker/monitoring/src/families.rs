@@ -1,4 +1,4 @@
-//! The table of metric families: name, kind and meaning. `docs/guides/monitoring.md` has the same for operators, and when to act.
+//! The table of metric families: name, kind and meaning. `docs/reference/metrics.md` has the same for operators, and when to act.
 
 /// The kind of a family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
