@@ -65,6 +65,11 @@ fn paths_named_in_documents_exist() {
 }
 
 #[test]
+fn links_lead_to_sections_that_exist() {
+    none(&docs::missing_sections(source::tree()));
+}
+
+#[test]
 fn tests_named_in_documents_exist() {
     none(&docs::missing_proofs(source::tree()));
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Under `caudal dev`: the clients of Kafka, the registry, Pub/Sub and Kinesis, and the Python examples of the guides.
+# Under `caudal dev`: the clients of Kafka, the registry, Pub/Sub and Kinesis, and the Python and Node.js examples of the manual.
+# usage: run.sh [PYTEST_ARGUMENT…]
 # CAUDAL_BIN: see examples/brokers.sh.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -9,7 +10,9 @@ source "$here/../../examples/brokers.sh"
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile pytest==9.2.0 boto3==1.45.8 \
     'confluent-kafka[avro]==2.16.2' kafka-python==3.0.13 google-cloud-pubsub==2.44.1 'grpcio-tools>=1.66,<2'
+npm install --silent --no-audit --no-fund --prefix "$scratch" kafkajs@2.2.4
+export NODE_PATH=$scratch/node_modules
 mkdir "$scratch/stubs"
 "$scratch/venv/bin/python" -m grpc_tools.protoc -I "$root/proto" \
     --python_out="$scratch/stubs" --grpc_python_out="$scratch/stubs" "$root"/proto/caudal/v1/*.proto
-PYTHONPATH=$scratch/stubs:$root/examples/python "$CAUDAL_BIN" dev -- "$scratch/venv/bin/pytest" "$here"
+PYTHONPATH=$scratch/stubs:$root/examples/python "$CAUDAL_BIN" dev -- "$scratch/venv/bin/pytest" "$here" -m "not long" "$@"

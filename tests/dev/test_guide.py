@@ -1,34 +1,72 @@
-"""The consumers of the Clients guide skip no record when their handler raises."""
+"""The consumers of the Clients guide skip no record when their handler fails, and the README's application prints what it shows."""
 
 import os
 import re
-from pathlib import Path
+import subprocess
+import sys
 
 import pytest
+from pages import ROOT, block, blocks, commands, replace, with_dev_addresses
 
-GUIDE = (Path(__file__).parents[2] / "docs/guides/clients.md").read_text()
-
-
-class Failure(Exception):
-    pass
+NUMBERS = [str(number) for number in range(1000)]
 
 
-@pytest.mark.parametrize("consumer", ["KafkaConsumer(", "Member("])
-def test_a_failing_handler_skips_nothing(caudal, consumer):
-    topic = f"greetings-{consumer[:-1]}"
-    [code] = [block for block in re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL) if consumer in block]
-    code = re.sub('"(greetings|readers|billing)"', f'"{topic}"', code)
-    code = code.replace("127.0.0.1:9092", os.environ["KAFKA_BOOTSTRAP_SERVERS"]).replace("127.0.0.1:7171", os.environ["CAUDAL_BROKERS"])
-    caudal("topic", "create", topic, "-p", "3")
-    caudal("produce", topic, "-k", "first", stdin="".join(f"{number}\n" for number in range(1000)))
-    handled = []
+def prepare(caudal, code, name):
+    """Gives an example its own topic and group, and fills the topic."""
+    caudal("topic", "create", name, "-p", "3")
+    caudal("produce", name, "-k", "first", stdin="\n".join(NUMBERS))
+    return re.sub(r'"(greetings|(\w+-)?readers|billing)"', f'"{name}"', with_dev_addresses(code))
 
-    def handle(value):
-        if len(handled) == 2:
-            raise Failure
-        handled.append(value.decode())
 
-    with pytest.raises(Failure):
-        exec(code, {"handle": handle})
-    rest = caudal("consume", topic, "-g", topic, "-e").splitlines()
-    assert {*handled, *rest} >= {str(number) for number in range(1000)}
+def assert_nothing_skipped(caudal, name, command):
+    """Runs an example whose handler prints each value, but fails on 250. Returns the numbers that its group reads afterwards."""
+    result = subprocess.run(command, text=True, capture_output=True, timeout=120)
+    assert "the handler failed" in result.stderr
+    handled, rest = result.stdout.splitlines(), caudal("consume", name, "-g", name, "-e").splitlines()
+    assert "250" not in handled
+    assert {*handled, *rest} >= {*NUMBERS}
+    assert any(value.startswith("hello") for value in handled + rest)
+    return [value for value in rest if value.isdigit()]
+
+
+@pytest.mark.parametrize("consumer", ["KafkaConsumer", "Member"])
+def test_python_skips_nothing(caudal, consumer):
+    code = prepare(caudal, block("clients", "python", consumer), consumer)
+    failing = "def handle(value):\n    assert value != b'250', 'the handler failed'\n    print(value.decode())"
+    assert_nothing_skipped(caudal, consumer, [sys.executable, "-c", replace(code, "handle = print", failing)])
+
+
+def test_node_skips_nothing(caudal, tmp_path):
+    # KafkaJS retries forever, so the second failure presses Ctrl-C.
+    failing = """if (String(value) === "250") {
+        if (++failures === 2) process.kill(process.pid, "SIGINT");
+        throw new Error("the handler failed");
+    }
+    console.log("""
+    code = replace(prepare(caudal, block("clients", "js"), "node"), "console.log(", failing)
+    (tmp_path / "greeter.mjs").write_text("let failures = 0;\n" + code)
+    (tmp_path / "node_modules").symlink_to(os.environ["NODE_PATH"])
+    assert assert_nothing_skipped(caudal, "node", ["node", tmp_path / "greeter.mjs"]) == NUMBERS[250:]
+
+
+@pytest.mark.long
+def test_go_skips_nothing(caudal, tmp_path):
+    failing = 'if string(value) == "250" { return fmt.Errorf("the handler failed") }; fmt.Println('
+    (tmp_path / "main.go").write_text(replace(prepare(caudal, block("clients", "go"), "go"), "fmt.Println(", failing))
+    for command in commands("clients", "go"):
+        subprocess.run(command.replace("go run", "go build").split(), cwd=tmp_path, check=True, timeout=900)
+    assert "0" not in assert_nothing_skipped(caudal, "go", [tmp_path / "greeter"]), "the first polls are committed"
+
+
+def test_the_guides_name_the_tested_versions():
+    guides = "".join((ROOT / f"docs/guides/{name}.md").read_text() for name in ["clients", "services"])
+    versions = set(re.findall(r"[\w-]+(?:==|@)\d[\d.]+", guides))
+    assert versions and versions <= set((ROOT / "tests/dev/run.sh").read_text().split())
+    [franz] = re.findall(r"kgo@(v[\d.]+)", guides)
+    assert f"franz-go {franz}\n" in (ROOT / "tests/kafka/go/go.mod").read_text()
+
+
+def test_the_readme_shows_the_output_of_its_application():
+    [code] = blocks("README.md", "python")
+    output = subprocess.check_output([sys.executable, "-c", with_dev_addresses(code)], text=True, timeout=120)
+    assert output == blocks("README.md", "")[0]

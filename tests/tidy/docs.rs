@@ -11,6 +11,9 @@ const BEGINNINGS: &[&str] = &["", "broker/", "broker/src/", "client/src/", "cli/
 /// The ends of names that are files when they stand in backticks.
 const FILE_ENDS: &[&str] = &[".rs", ".md", ".toml", ".proto", ".sh", ".py"];
 
+/// Files that the guides tell the reader to create.
+const READERS_FILES: &[&str] = &["billing.py", "billing/Cargo.toml", "src/main.rs", "test_billing.py"];
+
 /// Every path that a document names and that is not there.
 pub(crate) fn missing_paths(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
@@ -21,6 +24,9 @@ pub(crate) fn missing_paths(sources: &[Source]) -> Vec<String> {
         let document = (source.path.ends_with(".md") && !source.path.contains('/')) || in_docs(source);
         for (at, line) in source.text.lines().enumerate() {
             let mut names = if document { ticked(line) } else { Vec::new() };
+            names.retain(|name| {
+                !(source.path.starts_with("docs/guides/") && READERS_FILES.contains(&&**name))
+            });
             names.extend(if document { linked(line) } else { pages(line) });
             for name in names.into_iter().filter(|name| !exists(sources, &source.path, name)) {
                 found.push(format!("{}:{}: there is no {name}", source.path, at + 1));
@@ -80,21 +86,51 @@ fn pages(line: &str) -> Vec<String> {
     names
 }
 
-fn exists(sources: &[Source], from: &str, name: &str) -> bool {
-    let name = name.trim_end_matches('/').trim_start_matches("./");
+/// The path from the repository's root of `name`, which is relative to the file `from`.
+fn resolve(from: &str, name: &str) -> String {
     let mut folder = from.rsplit_once('/').map_or("", |(folder, _)| folder);
     let mut rest = name;
     while let Some(up) = rest.strip_prefix("../") {
         folder = folder.rsplit_once('/').map_or("", |(above, _)| above);
         rest = up;
     }
-    let beside = if folder.is_empty() { rest.to_owned() } else { format!("{folder}/{rest}") };
+    if folder.is_empty() { rest.to_owned() } else { format!("{folder}/{rest}") }
+}
+
+fn exists(sources: &[Source], from: &str, name: &str) -> bool {
+    let name = name.trim_end_matches('/').trim_start_matches("./");
+    let beside = resolve(from, name);
     let there = |path: &str| {
         sources
             .iter()
             .any(|s| s.path == path || s.path.strip_prefix(path).is_some_and(|more| more.starts_with('/')))
     };
     there(&beside) || BEGINNINGS.iter().any(|beginning| there(&format!("{beginning}{name}")))
+}
+
+/// Every link to a section that its page does not have.
+pub(crate) fn missing_sections(sources: &[Source]) -> Vec<String> {
+    let pages = || sources.iter().filter(|source| source.path.ends_with(".md"));
+    let mut found = Vec::new();
+    for source in pages() {
+        let targets = source.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for (name, anchor) in targets.filter_map(|target| target.split_once('#')) {
+            let path = if name.is_empty() { source.path.clone() } else { resolve(&source.path, name) };
+            if pages().any(|page| page.path == path && !anchors(&page.text).any(|it| it == anchor)) {
+                found.push(format!("{}: {path} has no section #{anchor}", source.path));
+            }
+        }
+    }
+    found
+}
+
+/// The anchors that GitHub derives from a page's headings.
+fn anchors(page: &str) -> impl Iterator<Item = String> {
+    let prose = page.split("```").step_by(2).flat_map(str::lines);
+    prose.filter(|line| line.starts_with('#')).map(|heading| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    })
 }
 
 /// Every proof in a document (`path::test`, or a script of `tests/faults/` or `examples/`) that is not there.

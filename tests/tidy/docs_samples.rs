@@ -1,6 +1,6 @@
 //! Bad documents, each of which a check must refuse, and good ones.
 
-use crate::docs::{missing_paths, missing_proofs, unexplained, unproven};
+use crate::docs::{missing_paths, missing_proofs, missing_sections, unexplained, unproven};
 use crate::source::Source;
 
 fn tree(pages: &[(&str, &str)]) -> Vec<Source> {
@@ -35,6 +35,14 @@ fn paths_that_are_there_pass() {
     );
     assert!(missing("README.md", "`and/or` `docs/<page>` `retention.ms` `localhost:7171/x`").is_empty());
     assert!(missing("broker/log/src/a.rs", "//! See https://kafka.apache.org/docs/X.md").is_empty());
+}
+
+#[test]
+fn links_to_missing_sections_are_named() {
+    let target = ("docs/guides/B.md", "# Title\n## `caudal topic`, again\n```sh\n# a comment\n```\n");
+    let missing = |text: &str| missing_sections(&tree(&[("docs/A.md", text), target])).len();
+    assert_eq!(missing("# Here\n[a](#here) [b](guides/B.md#caudal-topic-again) [c](https://a.b/B.md#c)"), 0);
+    assert_eq!(missing("[a](#title) [b](guides/B.md#gone) [c](guides/B.md#a-comment)"), 3);
 }
 
 #[test]

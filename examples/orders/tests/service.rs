@@ -1,5 +1,13 @@
 //! Run these with `caudal dev -- cargo test -p caudal-example-orders --test service`.
 
+// Copies of the guides' examples; tests/dev/test_services.py compares them with the pages.
+#[expect(dead_code, reason = "only the service's tests run, not its `main`")]
+#[path = "guide/billing.rs"]
+mod billing;
+#[expect(dead_code, reason = "the fragments only have to compile")]
+#[path = "guide/fragments.rs"]
+mod fragments;
+
 use std::cell::RefCell;
 use std::process::Command;
 use std::time::Duration;
