@@ -10,6 +10,9 @@ use crate::page_runner::run;
 
 const GETTING_STARTED: &str = "getting-started.md";
 
+/// Starts the broker that a guide expects to be running, when the guide is tested on its own.
+const OWN_BROKER: &str = "<!-- run: caudal serve & -->";
+
 #[expect(clippy::print_stdout, reason = "authors read a page's output with --nocapture")]
 fn assert_succeeds(page: &Path) {
     match run(&fs::read_to_string(page).unwrap()) {
@@ -49,6 +52,7 @@ guides! {
     clients,
     coming_from_kafka,
     compaction,
+    concepts,
     console,
     containers,
     csv,
@@ -70,7 +74,10 @@ guides! {
     stream_engines,
     testing,
     tiered_storage,
+    topics,
     transactions,
+    troubleshooting,
+    upgrades,
 }
 
 #[test]
@@ -79,21 +86,22 @@ fn every_guide_has_a_test() {
     assert_eq!(tested.collect::<BTreeSet<_>>(), pages(&in_repository("docs/guides")), "update `guides!`");
 }
 
+/// The README's examples, with the tested binary instead of Cargo.
+fn readme() -> String {
+    let readme = fs::read_to_string(in_repository("README.md")).unwrap();
+    let readme = readme.replace("cargo run --bin caudal --", "caudal");
+    readme.lines().filter(|line| !line.starts_with("cargo test")).collect::<Vec<_>>().join("\n")
+}
+
+fn guide(name: &str) -> String {
+    fs::read_to_string(in_repository("docs/guides").join(name)).unwrap()
+}
+
 /// The guide continues the README: its broker keeps running, in the same directory.
 #[test]
 fn the_readme_and_getting_started_work_in_order_and_build_a_cluster_of_three() {
-    let readme = fs::read_to_string(in_repository("README.md")).unwrap();
-    let readme = readme.replace("cargo run --bin caudal --", "caudal");
-    let readme: Vec<_> = readme.lines().filter(|line| !line.starts_with("cargo test")).collect();
-    let guide = fs::read_to_string(in_repository("docs/guides").join(GETTING_STARTED)).unwrap();
-    let checks = r#"```sh
-until grep -q 'from partition' "$RUNNER/log"; do sleep 0.05; done
-caudal topic describe greetings # fails: it is a new cluster
-test -d caudal-data
-test ! -e caudal-data/1 # no data directory is inside another
-```"#;
     let outcome =
-        run(&[&readme.join("\n"), &guide, checks].join("\n")).unwrap_or_else(|error| panic!("{error}"));
+        run(&[readme(), guide(GETTING_STARTED)].join("\n")).unwrap_or_else(|error| panic!("{error}"));
     let mut clusters: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for line in &outcome.ready {
         let field = |name: &str| line.split_whitespace().find(|field| field.starts_with(name)).unwrap();
@@ -102,4 +110,26 @@ test ! -e caudal-data/1 # no data directory is inside another
     let mut sizes: Vec<_> = clusters.values().map(BTreeSet::len).collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [1, 3], "{:?}", outcome.ready);
+}
+
+/// A reader keeps the README's broker and one shell. So no guide may take that broker's ports, reuse the name of another
+/// guide's topic, or leave a variable, a key file or a working directory behind that breaks a later one.
+#[test]
+fn all_guides_work_in_the_order_of_the_index() {
+    let index = fs::read_to_string(in_repository("docs/README.md")).unwrap();
+    let names: Vec<_> =
+        index.split("](guides/").skip(1).map(|link| link.split_once(')').unwrap().0).collect();
+    let listed: BTreeSet<_> = names.iter().map(ToString::to_string).collect();
+    assert_eq!(listed, pages(&in_repository("docs/guides")), "update docs/README.md");
+
+    let mut manual = readme();
+    for name in names {
+        manual += &format!("\n<!-- run: echo '=== {name}' -->\n");
+        manual += &guide(name).replace(OWN_BROKER, "");
+        // Only the README's broker has this record.
+        manual += "\n<!-- run: caudal consume greetings -e | grep 'hello, river' -->";
+    }
+    if let Err(error) = run(&manual) {
+        panic!("{error}");
+    }
 }

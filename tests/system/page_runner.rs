@@ -4,6 +4,7 @@
 //! * `<!-- run: COMMAND -->` adds a command that readers do not see.
 //! * Every command must succeed, except on a line with the comment `# fails`, which must fail.
 //! * A line that starts with `caudal serve` runs in the background. The next other command waits until the broker is ready.
+//!   The line may continue after its `&`, to save the process id.
 //! * The directory contains a copy of `config/`. Each `127.0.0.1:PORT` or `localhost:PORT` in it, in the page and among the
 //!   broker's defaults is replaced by the same free port wherever it occurs.
 
@@ -86,7 +87,8 @@ fn script(page: &str) -> Result<String, String> {
         }
         is_starting = is_broker;
         script += &if is_broker {
-            format!("{} &\nstarting+=($!)\n", command.trim_end_matches([' ', '&']))
+            let (serve, rest) = command.split_once(" &").unwrap_or((command, ""));
+            format!("{serve} &\nstarting+=($!)\n{rest}\n")
         } else if fails {
             format!(
                 "if {command}; then echo 'FAILED: a command marked \"# fails\" succeeded' >&2; exit 1; fi\n"
