@@ -1,6 +1,7 @@
 //! Encodes and decodes `serde` types with the schemas of the registry. Values pass through JSON, as in the CLI.
 
 mod decoder;
+mod finite;
 
 use std::sync::Arc;
 
@@ -113,8 +114,9 @@ impl RecordSchema {
     /// The bytes of a key or a value.
     ///
     /// # Errors
-    /// [`ErrorKind::Invalid`] if the value does not match the schema. The message names the field.
+    /// [`ErrorKind::Invalid`] if the value does not match the schema, or contains NaN or infinity. The message names the field.
     pub fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Vec<u8>, Error> {
+        finite::check(value).map_err(|why| self.mismatch(&why))?;
         let json = serde_json::to_vec(value).map_err(|why| self.mismatch(&why))?;
         self.writer.encode(&json).map_err(|why| self.mismatch(&why))
     }

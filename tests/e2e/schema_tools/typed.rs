@@ -66,3 +66,32 @@ async fn a_type_has_the_bytes_of_confluents_serializers_in_every_format() {
     let error = orders.decode::<Order>(&record("protobuf", b"\0\0\0\0\x7c\0")).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unreachable);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nan_and_infinity_are_rejected_instead_of_becoming_null() {
+    #[derive(Serialize)]
+    struct Position {
+        speed: Option<f64>,
+        track: Vec<Point>,
+    }
+    #[derive(Serialize)]
+    struct Point {
+        height: f32,
+    }
+
+    let broker = Fixture::new().topic("positions").broker();
+    let text = r#"syntax = "proto3";
+        message Position { double speed = 1; repeated Point track = 2; } message Point { float height = 1; }"#;
+    broker.input(text).ok("schema register positions-value -");
+    let registry = sdk::builder(&broker).connect().await.unwrap().schemas();
+    let schema = registry.for_topic("positions").await.unwrap();
+    let encode = |speed, height| schema.encode(&Position { speed, track: vec![Point { height }] });
+
+    encode(None, 1.5).unwrap();
+    for (result, expected) in
+        [(encode(Some(f64::NAN), 1.5), "speed: NaN"), (encode(Some(1.0), f32::INFINITY), "height: inf")]
+    {
+        let error = result.unwrap_err();
+        assert!(error.kind() == ErrorKind::Invalid && error.message().contains(expected), "{error}");
+    }
+}
