@@ -51,6 +51,8 @@ struct RecordDocument {
 #[derive(Debug, Serialize)]
 struct HeaderDocument {
     key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_encoding: Option<&'static str>,
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_encoding: Option<&'static str>,
@@ -175,9 +177,9 @@ fn record_documents(batch: &Bytes) -> Result<Vec<RecordDocument>, caudal_proto::
         let (key, key_encoding) = json_optional(record.key.as_deref());
         let (value, value_encoding) = json_optional(record.value.as_deref());
         let headers = record.headers.iter().map(|(key, value)| {
-            let (key, _) = json_text(key.as_ref());
+            let (key, key_encoding) = json_text(key.as_ref());
             let (value, value_encoding) = json_optional(value.as_deref());
-            HeaderDocument { key, value, value_encoding }
+            HeaderDocument { key, key_encoding, value, value_encoding }
         });
         Ok(RecordDocument {
             offset: record.offset,
@@ -190,4 +192,17 @@ fn record_documents(batch: &Bytes) -> Result<Vec<RecordDocument>, caudal_proto::
         })
     });
     documents.collect()
+}
+
+#[test]
+fn a_binary_header_name_has_its_encoding() {
+    let mut builder = caudal_proto::batch::Builder::new();
+    builder.push(0, None, None, [("text", None), ("?", None)]).unwrap();
+    let mut batch = builder.finish(caudal_proto::batch::Codec::None, None).unwrap().to_vec();
+    // The builder accepts only UTF-8, but other producers send anything.
+    let name = batch.iter().rposition(|&byte| byte == b'?').unwrap();
+    batch[name] = 0xff;
+    let records = record_documents(&batch.into()).unwrap();
+    let names: Vec<_> = records[0].headers.iter().map(|it| (it.key.as_str(), it.key_encoding)).collect();
+    assert_eq!(names, [("text", None), ("/w==", Some("base64"))]);
 }
