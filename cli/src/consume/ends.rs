@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::{Admin, ErrorKind, Isolation};
 
+use super::held;
 use crate::failure::Failure;
 
 /// Where to stop.
@@ -25,7 +26,7 @@ impl Ends {
         let mut ends = BTreeMap::new();
         for topic in topics {
             let partitions = admin.partitions(topic).await?;
-            for (partition, answer) in admin.list_end_offsets(topic, &partitions, isolation).await? {
+            for (partition, answer) in held::end_offsets(admin, topic, &partitions, isolation).await? {
                 let answer =
                     answer.map_err(|error| Failure::from(error).about(format_args!("{topic}:{partition}")));
                 ends.insert((topic.clone(), partition), answer?.offset.unwrap_or(0));

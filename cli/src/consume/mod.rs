@@ -6,6 +6,7 @@ mod document;
 mod ends;
 mod exec;
 mod growth;
+mod held;
 mod member;
 mod output;
 mod partitions;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_client::{Admin, EachPartition, Error, ErrorKind, Isolation, ListedOffset, OffsetSpec, Start};
 
+use super::held;
 use crate::failure::Failure;
 use crate::values::{Begin, OffsetRange, Until};
 
@@ -34,7 +35,10 @@ pub(super) async fn courses(
     let needs_end = exit_at_end || range.to.is_some() || matches!(range.from, Begin::BeforeEnd(_));
     let needs_start = matches!(range.from, Begin::BeforeEnd(_) | Begin::AfterStart(_));
     let starts = if needs_start { look_up(OffsetSpec::Start).await? } else { BTreeMap::new() };
-    let ends = if needs_end {
+    let reads_to_end = range.to.map_or(exit_at_end, |until| matches!(until, Until::End));
+    let ends = if reads_to_end {
+        offsets(topic, held::end_offsets(admin, topic, partitions, isolation).await?)?
+    } else if needs_end {
         offsets(topic, admin.list_end_offsets(topic, partitions, isolation).await?)?
     } else {
         BTreeMap::new()

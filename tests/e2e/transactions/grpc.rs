@@ -152,3 +152,25 @@ async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays()
     assert_eq!(setup.ok("consume out -e -g g"), "kept\n");
     assert_eq!(setup.values(0, Isolation::Committed).await, ["kept"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consume_warns_when_it_stops_at_an_open_transaction() {
+    let setup = Setup::start(1).await;
+    let mut producer = setup.producer("p").await;
+    producer.begin().unwrap();
+    producer.send(NewRecord::to("out").partition(0).value("open")).await.unwrap();
+    producer.flush().await.unwrap();
+    let warns = |flags: &str| {
+        let output = setup.run(format!("consume out {flags}"));
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        output.stderr.contains("open transaction in out:0,")
+    };
+    for flags in ["-e", "-e --quiet", "-o start:end", "-e -g g"] {
+        assert!(warns(flags), "{flags}");
+    }
+    assert!(!warns("-e --isolation uncommitted"));
+
+    producer.commit().await.unwrap();
+    setup.completed().await;
+    assert!(!warns("-e"));
+}

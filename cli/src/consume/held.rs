@@ -1,0 +1,31 @@
+//! Warns when an open transaction ends a read before the last record.
+
+use caudal_client::{Admin, EachPartition, Error, Isolation, ListedOffset};
+
+use crate::context::tell;
+
+/// The offsets at which a read to the end stops. The warning ignores `--quiet`, so that a scheduled export does not hide what it omits.
+pub(super) async fn end_offsets(
+    admin: &Admin,
+    topic: &str,
+    partitions: &[i32],
+    isolation: Isolation,
+) -> Result<EachPartition<ListedOffset>, Error> {
+    // Looked up first, so that records which arrive between the two requests cause no warning.
+    let written = admin.list_end_offsets(topic, partitions, Isolation::Uncommitted).await?;
+    if isolation == Isolation::Uncommitted || written.iter().any(|(_, end)| end.is_err()) {
+        return Ok(written);
+    }
+    let stable = admin.list_end_offsets(topic, partitions, isolation).await?;
+    let held = written.iter().zip(&stable).filter_map(|((partition, written), (_, stable))| {
+        (written.as_ref().ok()?.offset > stable.as_ref().ok()?.offset).then(|| format!("{topic}:{partition}"))
+    });
+    let held: Vec<String> = held.collect();
+    if !held.is_empty() {
+        tell(&format!(
+            "warning: reading stops at an open transaction in {}, so later records are omitted: see `caudal transaction list`",
+            held.join(", ")
+        ));
+    }
+    Ok(stable)
+}
