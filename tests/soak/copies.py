@@ -165,7 +165,7 @@ class Lake(Workload):
         tables = f'[[table]]\ntopic = "{schema_load.TOPIC}"\n[[table]]\ntopic = "{log_load.TABLE}"\nmode = "upsert"\n'
         tables += f'[[table]]\ntopic = "{http_load.TOPIC}"\n'
         config.write_text(f'to = "{self.url}"\ncommit_interval = "5s"\nsnapshot_age_min = "1m"\nsession_timeout = "10s"\n{tables}')
-        self.command = (os.environ["CAUDAL_LAKE_BIN"], "run", "--config", config, "--profile", USER)
+        self.command = (os.environ["CAUDAL_LAKE_BIN"], "run", "--config", config, "--profile", USER, "--timeout", "60s")
         self.program = Program(site, "lake", *self.command, "--metrics", self.metrics)
 
     def progress(self):
