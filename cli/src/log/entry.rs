@@ -58,6 +58,14 @@ struct HeaderDocument {
     value_encoding: Option<&'static str>,
 }
 
+impl HeaderDocument {
+    fn new(key: &[u8], value: Option<&[u8]>) -> HeaderDocument {
+        let (key, key_encoding) = json_text(key);
+        let (value, value_encoding) = json_optional(value);
+        HeaderDocument { key, key_encoding, value, value_encoding }
+    }
+}
+
 /// The header line of the table.
 pub(super) const COLUMNS: &str = "    POSITION      INDEX  TERM  KIND           OFFSET   COUNT      BYTES  CODEC   APPENDED                  PRODUCER";
 
@@ -176,11 +184,7 @@ fn record_documents(batch: &Bytes) -> Result<Vec<RecordDocument>, caudal_proto::
         let record = record?;
         let (key, key_encoding) = json_optional(record.key.as_deref());
         let (value, value_encoding) = json_optional(record.value.as_deref());
-        let headers = record.headers.iter().map(|(key, value)| {
-            let (key, key_encoding) = json_text(key.as_ref());
-            let (value, value_encoding) = json_optional(value.as_deref());
-            HeaderDocument { key, key_encoding, value, value_encoding }
-        });
+        let headers = record.headers.iter().map(|(key, value)| HeaderDocument::new(&key, value.as_deref()));
         Ok(RecordDocument {
             offset: record.offset,
             timestamp: record.timestamp,
@@ -196,13 +200,7 @@ fn record_documents(batch: &Bytes) -> Result<Vec<RecordDocument>, caudal_proto::
 
 #[test]
 fn a_binary_header_name_has_its_encoding() {
-    let mut builder = caudal_proto::batch::Builder::new();
-    builder.push(0, None, None, [("text", None), ("?", None)]).unwrap();
-    let mut batch = builder.finish(caudal_proto::batch::Codec::None, None).unwrap().to_vec();
-    // The builder accepts only UTF-8, but other producers send anything.
-    let name = batch.iter().rposition(|&byte| byte == b'?').unwrap();
-    batch[name] = 0xff;
-    let records = record_documents(&batch.into()).unwrap();
-    let names: Vec<_> = records[0].headers.iter().map(|it| (it.key.as_str(), it.key_encoding)).collect();
-    assert_eq!(names, [("text", None), ("/w==", Some("base64"))]);
+    let json = |name: &[u8]| serde_json::to_string(&HeaderDocument::new(name, None)).unwrap();
+    assert_eq!(json(b"\xff"), r#"{"key":"/w==","key_encoding":"base64","value":null}"#);
+    assert_eq!(json(b"text"), r#"{"key":"text","value":null}"#);
 }
