@@ -60,7 +60,7 @@ impl RecordDecoder {
     /// [`ErrorKind::Invalid`] if the record is bad: its schema is unknown, or it does not match that schema or `T`. Any other
     /// kind is no fault of the record, so try it again later: the registry is unavailable, or a permission is missing.
     pub async fn value<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
-        deserialize("value", self.decode_value(record, FOR_SERDE).await, record.value.as_deref())
+        deserialize(record, "value", self.decode_value(record, FOR_SERDE).await, record.value.as_deref())
     }
 
     /// A record's key.
@@ -69,7 +69,7 @@ impl RecordDecoder {
     /// See [`RecordDecoder::value`].
     pub async fn key<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
         let decoded = self.framed(record.key.as_deref(), record.header(KEY_SCHEMA_HEADER), FOR_SERDE).await;
-        deserialize("key", decoded, record.key.as_deref())
+        deserialize(record, "key", decoded, record.key.as_deref())
     }
 
     /// A record's value as `caudal consume --decode` prints it; `None` if it is null, or is text without a schema.
@@ -191,6 +191,7 @@ fn find_frame<'a>(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Frame<'a>
 }
 
 fn deserialize<T: DeserializeOwned>(
+    record: &Record,
     part: &str,
     decoded: Result<Option<String>, Error>,
     stored: Option<&[u8]>,
@@ -199,7 +200,10 @@ fn deserialize<T: DeserializeOwned>(
         let json = decoded.as_deref().map(str::as_bytes).or(stored).unwrap_or(b"null");
         serde_json::from_slice(json).map_err(|why| invalid(why.to_string()))
     });
-    parsed.map_err(|error| error.about(format_args!("cannot decode the {part}")))
+    let Record { topic, partition, offset, .. } = record;
+    parsed.map_err(|error| {
+        error.about(format_args!("cannot decode the {part} in {topic}:{partition} at offset {offset}"))
+    })
 }
 
 impl fmt::Debug for RecordDecoder {

@@ -62,6 +62,9 @@ async fn a_type_has_the_bytes_of_confluents_serializers_in_every_format() {
             ErrorKind::Invalid
         );
     }
+    let error =
+        orders.decode::<Order>(&NewRecord::to("protobuf").value("{}").to_record(3, 42)).await.unwrap_err();
+    assert!(error.message().contains("in protobuf:3 at offset 42"), "{error}");
     broker.kill().unwrap();
     let error = orders.decode::<Order>(&record("protobuf", b"\0\0\0\0\x7c\0")).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unreachable);
