@@ -1,4 +1,4 @@
-"""Grows the cluster from one broker to four, with the steps of docs/guides/runbooks.md."""
+"""Grows the cluster from one broker to four, with the steps of docs/guides/growing.md."""
 
 from testbed import Broken
 from tests.faults import mixed_load

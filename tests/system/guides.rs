@@ -57,6 +57,7 @@ guides! {
     containers,
     csv,
     deployment,
+    growing,
     http,
     kinesis,
     lake,
