@@ -1,4 +1,4 @@
-# Publishes a release when a tag such as v0.4.0 is pushed. docs/internals/releases.md lists the settings that it needs.
+# Publishes a release when a tag such as v0.5.0 is pushed. docs/internals/releases.md lists the settings that it needs.
 name: Release
 
 on:
