@@ -17,10 +17,14 @@ pub(super) async fn end_offsets(
         return Ok(written);
     }
     let stable = admin.list_end_offsets(topic, partitions, isolation).await?;
-    let held = written.iter().zip(&stable).filter_map(|((partition, written), (_, stable))| {
-        (written.as_ref().ok()?.offset > stable.as_ref().ok()?.offset).then(|| format!("{topic}:{partition}"))
-    });
-    let held: Vec<String> = held.collect();
+    let mut held = Vec::new();
+    for ((partition, written), (_, stable)) in written.iter().zip(&stable) {
+        if let (Ok(written), Ok(stable)) = (written, stable)
+            && written.offset > stable.offset
+        {
+            held.push(format!("{topic}:{partition}"));
+        }
+    }
     if !held.is_empty() {
         tell(&format!(
             "warning: reading stops at an open transaction in {}, so later records are omitted: see `caudal transaction list`",
