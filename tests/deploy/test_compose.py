@@ -18,9 +18,12 @@ def render(key):
     return json.loads(run("docker-compose", "-f", PACKAGES / "compose.yaml", "config", "--format=json", env=environment))["services"]
 
 
-def publish(port, address):
-    """Forwards a published port of the test's own namespace to a container."""
+def publish(port, address, request):
+    """Forwards a published port of the test's own namespace to a container, until the test ends."""
     listener = socket.create_server((port["host_ip"], int(port["published"])))
+    request.addfinalizer(listener.close)
+    # Finalizers run in reverse order. Closing alone would not interrupt `accept`, which keeps the port.
+    request.addfinalizer(lambda: listener.shutdown(socket.SHUT_RDWR))
 
     def copy(source, target):
         with contextlib.suppress(OSError):
@@ -30,7 +33,10 @@ def publish(port, address):
 
     def accept():
         while True:
-            client, _ = listener.accept()
+            try:
+                client, _ = listener.accept()
+            except OSError:
+                return
             server = socket.create_connection((address, port["target"]))
             for ends in ((client, server), (server, client)):
                 threading.Thread(target=copy, args=ends, daemon=True).start()
@@ -61,7 +67,7 @@ def test_a_missing_key_is_named():
         render("")
 
 
-def test_containers_and_the_host_reach_the_cluster_after_it_was_recreated(engine):
+def test_containers_and_the_host_reach_the_cluster_after_it_was_recreated(engine, request):
     services = render(engine.key)
     containers = up(engine, services)
     containers["caudal-1"].execute("caudal", "topic", "create", "orders", "-p", "6", "-r", "3")
@@ -78,7 +84,7 @@ def test_containers_and_the_host_reach_the_cluster_after_it_was_recreated(engine
 
     for name, service in services.items():
         for port in service["ports"]:
-            publish(port, containers[name].host.address)
+            publish(port, containers[name].host.address, request)
     # The Docker host does not know the names of services, unless the user adds them as the guide describes.
     names = engine.directory / "hosts"
     names.touch()
