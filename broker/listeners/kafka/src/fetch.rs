@@ -167,12 +167,8 @@ impl<'a> FetchCall<'a> {
 
     /// The result for the client, without the partition's number.
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
-        let mut result = match found {
-            _ if self.nearby.is_some()
-                && let Some(elsewhere) = read_replicas::result(self.kafka, &found, item) =>
-            {
-                elsewhere
-            }
+        let elsewhere = self.nearby.as_ref().and_then(|_| read_replicas::result(self.kafka, &found, item));
+        let mut result = elsewhere.unwrap_or_else(|| match found {
             PollResult::Gap { next, has_omitted: true } if self.hides_markers() => {
                 result(PollResult::Batches(vec![filler(next, item)]), item)
             }
@@ -183,7 +179,7 @@ impl<'a> FetchCall<'a> {
                 ..result(PollResult::Nothing, item)
             },
             found => result(found, item),
-        };
+        });
         if !self.is_by_id() {
             result.error_code = codes::by_name(result.error_code);
         }
