@@ -1,4 +1,4 @@
-"""Compares Caudal with Kafka, NATS JetStream and Redis streams, and writes the results into the benchmarks page and the README.
+"""Compares Caudal with Kafka, NATS JetStream and Redis streams, and writes the results into the benchmarks page and its chart.
 
 With --only, the other rows keep their last results. --baseline, --systems, --rate and --profile only print. See benches/README.md.
 """
@@ -41,7 +41,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--warm", type=float, default=20, help="seconds that a system may warm up for a row; a new Kafka gets more; default: %(default)s")
     parser.add_argument("--rate", type=int, help="records per second, instead of a row's own rate or search")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, data and results; default: target/compare")
-    parser.add_argument("--page", type=Path, default=PAGE, help="write this page and its chart instead of the benchmarks page and the README")
+    parser.add_argument("--page", type=Path, default=PAGE, help="write this page and its chart instead of the benchmarks page")
     parser.add_argument("--profile", type=Path, metavar="FILE", help="record one run of one system in one row with perf")
     options = parser.parse_args()
     if min(options.repeats, options.searches) < 1 or not SECONDS_MIN <= options.seconds <= SECONDS_MAX or options.warm < 0:
@@ -84,8 +84,6 @@ def publish(page: Path, measured: tables.Measured) -> None:
     image = page.with_suffix(".svg")
     image.write_text(chart.draw(measured), "utf-8")
     tables.write(page, f"![{chart.TITLE}]({image.name})\n\n{tables.for_manual(measured)}")
-    if page == PAGE:
-        tables.write(ROOT / "README.md", f"![{chart.TITLE}]({image.relative_to(ROOT)})\n\n{tables.conditions(measured)}")
 
 
 def compare(runs: Runs, rows: list[Row], options: argparse.Namespace) -> bool:
