@@ -43,8 +43,11 @@ pub(crate) fn with_short_help(program: clap::Command) -> clap::Command {
 }
 
 fn with_footer(command: clap::Command) -> clap::Command {
-    let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    command.after_help(format!("{examples}\n\n{GLOBAL_OPTIONS}")).mut_subcommands(with_footer)
+    // Every run does this for every command. A conversion to `String` would scan each text for escape sequences.
+    let mut footer = command.get_after_help().cloned().unwrap_or_default();
+    footer.push_str("\n\n");
+    footer.push_str(GLOBAL_OPTIONS);
+    command.after_help(footer).mut_subcommands(with_footer)
 }
 
 /// Flags that stand before or after the verb.
