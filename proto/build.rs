@@ -31,6 +31,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(&files, ["."])?;
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     std::fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
+    let mut bare = descriptors.clone();
+    bare.file.iter_mut().for_each(|file| file.source_code_info = None);
+    std::fs::write(out.join("bare_descriptors.bin"), prost::Message::encode_to_vec(&bare))?;
     std::fs::write(out.join("methods.rs"), methods(&descriptors))?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     let generated = out.join("caudal.v1.rs");

@@ -61,6 +61,9 @@ pub mod tls;
 /// The encoded `FileDescriptorSet` of `caudal.v1`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+/// [`DESCRIPTORS`] without comments and source positions, which take most of the time to decode.
+pub const BARE_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/bare_descriptors.bin"));
+
 #[test]
 fn every_file_has_the_same_go_package_and_no_option_for_another_language() {
     let files = <prost_types::FileDescriptorSet as prost::Message>::decode(DESCRIPTORS).unwrap().file;

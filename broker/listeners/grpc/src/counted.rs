@@ -11,7 +11,7 @@ use tonic_types::StatusExt;
 
 /// The methods of the `.proto` files, by service and name; the last is for all others.
 pub static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
-    let files = FileDescriptorSet::decode(caudal_proto::DESCRIPTORS);
+    let files = FileDescriptorSet::decode(caudal_proto::BARE_DESCRIPTORS);
     let files = files.expect("invariant: the build made the descriptors").file;
     let mut methods = Vec::new();
     for service in files.iter().flat_map(|file| &file.service) {

@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 8;
 
 /// The shapes of `caudal.v1`.
 pub(crate) static SHAPES: LazyLock<Shapes> = LazyLock::new(|| {
-    let files = FileDescriptorSet::decode(caudal_proto::DESCRIPTORS);
+    let files = FileDescriptorSet::decode(caudal_proto::BARE_DESCRIPTORS);
     Shapes::of(&files.expect("invariant: the build made the descriptors"))
 });
 
