@@ -178,7 +178,9 @@ impl Text {
             }
             let bytes = self.input.fill_buf()?;
             self.has_ended = bytes.is_empty();
-            self.decoded.resize(CHUNK_BYTES, 0);
+            // A pipe may deliver a few bytes at a time, which must not cost the clearing of a whole chunk.
+            let needed = self.decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+            self.decoded.resize(needed.unwrap_or(CHUNK_BYTES).clamp(size_of::<char>(), CHUNK_BYTES), 0);
             let (result, read, written) =
                 self.decoder.decode_to_utf8_without_replacement(bytes, &mut self.decoded, self.has_ended);
             self.input.consume(read);
