@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::{Cli, Fixture, Process, environment};
@@ -16,6 +16,23 @@ fn commands_use_the_broker_of_their_test() {
     Cli::offline().ok(("topic list --no-cluster-key -b", broker.address()));
 }
 
+/// Runs the test above in a process of its own.
+fn nested_test() -> Command {
+    let mut test = environment::command(std::env::current_exe().unwrap());
+    test.args(["--exact", "environment::commands_use_the_broker_of_their_test"]).stdout(Stdio::piped());
+    test.envs(std::env::var_os("CAUDAL_BIN").map(|_| ("CAUDAL_BIN", caudal_harness::cli::binary())));
+    test
+}
+
+#[test]
+fn no_command_runs_where_it_would_find_a_contributors_key_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let key = KeyFile::create(directory.path()).unwrap().path.canonicalize().unwrap();
+    let output = Process::spawn(nested_test().current_dir(directory.path())).finish();
+    let message = format!("the tests would use the cluster key in {}", key.display());
+    assert!(output.code != 0 && output.stdout.contains(&message), "{output:?}");
+}
+
 #[test]
 fn a_contributors_profile_and_cluster_key_are_not_inherited() {
     let home = tempfile::tempdir().unwrap();
@@ -26,9 +43,7 @@ fn a_contributors_profile_and_cluster_key_are_not_inherited() {
     std::fs::write(home.path().join("caudal/config.toml"), profile).unwrap();
     let key = std::fs::read_to_string(KeyFile::create(home.path()).unwrap().path).unwrap();
 
-    let mut test = environment::command(std::env::current_exe().unwrap());
-    test.args(["--exact", "environment::commands_use_the_broker_of_their_test"]).stdout(Stdio::piped());
-    test.envs(std::env::var_os("CAUDAL_BIN").map(|binary| ("CAUDAL_BIN", binary)));
+    let mut test = nested_test();
     test.envs([("CAUDAL_PROFILE", "production"), ("CAUDAL_BROKERS", &address), ("CAUDAL_CLUSTER_KEY", &key)]);
     let output = Process::spawn(test.env("XDG_CONFIG_HOME", home.path())).finish();
 
