@@ -13,8 +13,16 @@ use tonic::metadata::MetadataMap;
 use self::cases::Names;
 use super::*;
 
-/// On a busy machine, a call can miss the moment of the failure, or an election can outlast it. It then gets another cluster.
-const CLUSTERS_MAX: usize = 5;
+/// How many failures are injected, each in a new cluster, until every call has met one: see [`Case::has_missed`].
+const FAILURES_MAX: usize = 5;
+
+/// A response other than the expected one.
+#[derive(Debug)]
+struct Unexpected {
+    /// The name of its first error's reason.
+    reason: Option<String>,
+    description: String,
+}
 
 #[derive(Clone)]
 struct Case {
@@ -43,8 +51,20 @@ impl Case {
         self
     }
 
+    /// Whether a response is correct for another timing than the intended one, which the test cannot enforce: a broker counts
+    /// as down after 300 ms. Such a response proves nothing, and any other fails the test at once.
+    fn has_missed(&self, response: &Unexpected) -> bool {
+        use Reason::{LeaderNotReady, NotCoordinator, NotLeader, TimedOut, UnknownOutcome};
+        let is = |reason: Option<Reason>| response.reason == reason.map(|reason| format!("{reason:?}"));
+        let went_to_the_successor = is(self.rejection);
+        let went_to_the_target = is(Some(UnknownOutcome)) && !self.call.is_repeatable;
+        let found_no_leader =
+            [LeaderNotReady, NotCoordinator, NotLeader, TimedOut].map(Some).into_iter().any(is);
+        went_to_the_successor || went_to_the_target || found_no_leader
+    }
+
     /// Fails unless the first error in the response, or the lack of one, is as expected.
-    async fn expect(self, channel: Channel, expected: Option<Reason>) -> Result<(), String> {
+    async fn expect(self, channel: Channel, expected: Option<Reason>) -> Result<(), Unexpected> {
         let mut headers = MetadataMap::new();
         headers.insert("caudal-relay", "true".parse().unwrap());
         let (found, text) = match self.call.send(channel, headers, usize::MAX).await.map(self.show) {
@@ -58,10 +78,11 @@ impl Case {
                 (Some(format!("{reason:?}")), status.message().to_owned())
             }
         };
-        match found == expected.map(|reason| format!("{reason:?}")) {
-            true => Ok(()),
-            false => Err(format!("{}: expected {expected:?}, got {found:?}: {text}", self.call.method.path)),
+        if found == expected.map(|reason| format!("{reason:?}")) {
+            return Ok(());
         }
+        let description = format!("{}: expected {expected:?}, got: {text}", self.call.method.path);
+        Err(Unexpected { reason: found, description })
     }
 }
 
@@ -106,7 +127,7 @@ impl Scene {
             let mut brokers = (0..3).cycle().map(|at| scene.secured.operator_at(at));
             wait::until_async("the setup succeeds", async || {
                 match case.clone().expect(brokers.next().unwrap().channel, None).await {
-                    Err(error) if !error.contains("Exists") => Err(error.into()),
+                    Err(error) if !error.reason.iter().any(|it| it.contains("Exists")) => Err(error.into()),
                     _ => Ok(()),
                 }
             })
@@ -141,7 +162,7 @@ enum Failure {
     Killed,
 }
 
-/// Makes the calls that have not passed yet during one failure. Returns the unexpected responses.
+/// Makes the calls that have not passed yet during one failure. Returns the responses of those that missed it.
 async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<String> {
     let mut scene = Scene::start().await;
     let mut cases = cases::all(&scene.names);
@@ -159,16 +180,22 @@ async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<Stri
         Failure::Frozen => target.pause().unwrap(),
         Failure::Killed => drop(target.kill().unwrap()),
     }
-    let (mut calls, mut unexpected) = (JoinSet::new(), Vec::new());
+    let mut calls = JoinSet::new();
     for (index, case) in cases.into_iter().enumerate().filter(|(index, _)| !passed.contains(index)) {
         // Had such a write been repeated, the new leader would have responded.
         let is_lost = failure == Failure::Frozen && !case.call.is_repeatable;
         let expected = if is_lost { Some(Reason::UnknownOutcome) } else { case.rejection };
-        let response = case.expect(scene.client.channel.clone(), expected);
-        calls.spawn(async move { response.await.map(|()| index) });
+        let response = case.clone().expect(scene.client.channel.clone(), expected);
+        calls.spawn(async move { (index, case, response.await) });
     }
-    for result in wait::done("all responses", calls.join_all()).await {
-        unexpected.extend(result.map(|index| passed.insert(index)).err());
+    let mut missed = Vec::new();
+    for (index, case, result) in wait::done("all responses", calls.join_all()).await {
+        if let Err(response) = result {
+            assert!(case.has_missed(&response), "{response:?}");
+            missed.push(response.description);
+        } else {
+            passed.insert(index);
+        }
     }
     if failure == Failure::Frozen {
         target.go_on().unwrap();
@@ -179,19 +206,19 @@ async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<Stri
     }
     let counts = scene.counts().await;
     assert!(counts.iter().all(|count| *count <= 1), "a write was applied twice: {counts:?}");
-    unexpected
+    missed
 }
 
 async fn check(failure: Failure) {
     let mut passed = BTreeSet::new();
-    for _ in 0..CLUSTERS_MAX {
-        let unexpected = call_during(failure, &mut passed).await;
-        if unexpected.is_empty() {
+    for _ in 0..FAILURES_MAX {
+        let missed = call_during(failure, &mut passed).await;
+        if missed.is_empty() {
             return;
         }
-        eprintln!("{unexpected:#?}");
+        eprintln!("{missed:#?}");
     }
-    panic!("some calls got an unexpected response from each of {CLUSTERS_MAX} clusters");
+    panic!("some calls did not get the expected response during any of {FAILURES_MAX} failures");
 }
 
 #[test]
@@ -235,7 +262,7 @@ async fn a_leader_that_is_briefly_down_fails_no_write() {
     wait::pause_async(std::time::Duration::from_millis(600)).await;
     leader.go_on().unwrap();
     for write in [before, during] {
-        assert_eq!(wait::done("the write", write).await.unwrap(), Ok(()));
+        wait::done("the write", write).await.unwrap().unwrap();
     }
     assert_eq!(client.relaying().fetch(cases::WRITTEN).await.high_watermark, 3);
 }
