@@ -231,12 +231,11 @@ use_test_binaries() {
     export WORKER_BIN=$target/debug/examples/worker
 }
 
-# lake_cargo SUBCOMMAND ARGUMENT…: cargo for lake/, with clippy as the compiler of its own crates. A separate `cargo clippy` would
-# check all of its dependencies a second time.
-lake_cargo() {
-    RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) CLIPPY_ARGS=-Dwarnings \
-        cargo "$1" --locked --manifest-path lake/Cargo.toml --workspace "${@:2}"
-}
+# with_clippy COMMAND…: runs cargo with clippy as the compiler of the workspace's own crates, as `cargo clippy` does.
+with_clippy() { RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) CLIPPY_ARGS=-Dwarnings "$@"; }
+
+# lake_cargo SUBCOMMAND ARGUMENT…: cargo for lake/. A separate `cargo clippy` would check all of its dependencies a second time.
+lake_cargo() { with_clippy cargo "$1" --locked --manifest-path lake/Cargo.toml --workspace "${@:2}"; }
 
 # Builds the binaries of lake/ with the features of its tests, so that no dependency is compiled twice.
 use_lake_binaries() {
