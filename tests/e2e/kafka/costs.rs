@@ -14,6 +14,8 @@ use super::*;
 struct Counted {
     stage: Stage,
     directory: TempDir,
+    /// Only the threads whose names begin with this are counted.
+    only_threads: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -32,7 +34,7 @@ impl Counted {
         let fixture = Fixture::new().env("ALLOCATIONS_SOCKET", directory.path().join("socket"));
         let stage = Stage::of(fixture.listener("kafka").setting("shards=2")).await;
         stage.api.create("t", partitions, &[]).await;
-        Counted { stage, directory }
+        Counted { stage, directory, only_threads: None }
     }
 
     async fn clients(&self, count: usize) -> Vec<Client> {
@@ -46,11 +48,21 @@ impl Counted {
     fn counts(&self) -> [f64; 4] {
         let mut text = String::new();
         UnixStream::connect(self.directory.path().join("socket")).unwrap().read_to_string(&mut text).unwrap();
-        let (allocations, bytes) = text.split_once(' ').unwrap();
-        let io = std::fs::read_to_string(format!("/proc/{}/io", self.stage.pid())).unwrap();
-        let writes = io.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap();
-        let [allocations, bytes, writes] = [allocations, bytes, writes].map(|count| count.parse().unwrap());
-        [allocations, bytes, writes, self.pool_switches()]
+        let read = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", self.stage.pid()));
+        let number = |text: &str| text.parse::<f64>().unwrap();
+        let writes_in = |file: &str| {
+            number(read(file).unwrap().lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap())
+        };
+        let mut threads: Vec<Vec<&str>> = text.lines().map(|line| line.split(' ').collect()).collect();
+        let mut writes = writes_in("io");
+        if let Some(prefix) = self.only_threads {
+            threads.retain(|thread| {
+                read(&format!("task/{}/comm", thread[0])).is_ok_and(|name| name.starts_with(prefix))
+            });
+            writes = threads.iter().map(|thread| writes_in(&format!("task/{}/io", thread[0]))).sum();
+        }
+        let sum = |column: usize| threads.iter().map(|thread| number(thread[column])).sum();
+        [sum(1), sum(2), writes, self.pool_switches()]
     }
 
     fn pool_switches(&self) -> f64 {
@@ -68,6 +80,7 @@ impl Counted {
     /// The cost of each of the `items` that `work` has. The first runs fill the broker's buffers, and its periodic tasks only add to
     /// a run, so the cheapest counts.
     async fn cost(&self, items: usize, mut work: impl AsyncFnMut()) -> Cost {
+        work().await;
         let mut least = [f64::MAX; 4];
         for _ in 0..8 {
             let before = self.counts();
@@ -76,7 +89,10 @@ impl Counted {
             least = std::array::from_fn(|at| least[at].min((after[at] - before[at]) / items as f64));
         }
         let [allocations, bytes, writes, pool_switches] = least;
-        Cost { allocations, bytes, writes, pool_switches }
+        let cost = Cost { allocations, bytes, writes, pool_switches };
+        eprintln!("{cost:?}");
+        assert!(allocations > 0.0, "the counted threads did not do the work");
+        cost
     }
 
     /// Each client sends its request, and gets no error.
@@ -155,6 +171,8 @@ async fn a_replay_copies_no_batch_and_changes_no_thread() {
             assert!(client.fetch("t", 0, offset, 0).await.records.0[0].len() > 1_000_000);
         }
     };
+    // A replay has a low priority. On a busy machine it takes so long that the shards' periodic tasks would outweigh it.
+    broker.only_threads = Some("replay");
     let cost = broker.cost(2000, replay).await;
     assert!(cost.allocations <= 0.1 && cost.bytes <= 400.0 && cost.writes <= 0.02, "{cost:?}");
     assert!(cost.pool_switches == 0.0, "{cost:?}");
