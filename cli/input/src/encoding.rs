@@ -171,7 +171,9 @@ impl Text {
     pub(crate) fn fill(&mut self) -> Result<&[u8], Error> {
         while self.position == self.decoded.len() {
             if self.is_malformed {
-                return Err(Problem::Encoding(self.decoder.encoding().name()).at(self.line()));
+                // With the end of the input, the decoder gets no new bytes: it can reject only an unfinished character.
+                let problem = if self.has_ended { Problem::TruncatedCharacter } else { Problem::Encoding };
+                return Err(problem(self.decoder.encoding().name()).at(self.line()));
             }
             if self.has_ended {
                 break;

@@ -31,6 +31,10 @@ pub enum Problem {
     #[error("the text is not valid {0}: correct it, or pass --encoding, such as --encoding windows-1252")]
     Encoding(&'static str),
     #[error(
+        "the text is not valid {0}: it ends in the middle of a character; check that it is complete, or pass --encoding"
+    )]
+    TruncatedCharacter(&'static str),
+    #[error(
         "the text is not UTF-8, and does not look like Windows-1252: pass --encoding, such as windows-1250, windows-1251, \
              macintosh or shift_jis"
     )]
