@@ -1,17 +1,25 @@
-//! Tests do not reach the cluster that a contributor's environment names.
+//! Tests do not reach the cluster that a contributor's environment names, and leave no broker behind.
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use caudal_harness::cluster_key::KeyFile;
-use caudal_harness::{Cli, Fixture, Process, environment};
+use caudal_harness::{Cli, Fixture, Process, environment, wait};
+
+/// Makes the first test die while its broker runs.
+const DIE: &str = "NESTED_TEST_DIES";
 
 #[test]
 fn commands_use_the_broker_of_their_test() {
     let broker = Fixture::new().topic("orders").broker();
     broker.ok("topic delete orders --yes");
     assert_eq!(broker.json("topic list")["topics"], serde_json::json!([]));
+    if std::env::var_os(DIE).is_some() {
+        eprint!("{}", broker.pid());
+        // As after SIGKILL, nothing is dropped.
+        std::process::exit(9);
+    }
     // This broker has no key, so it accepts a plaintext connection.
     Cli::offline().ok(("topic list --no-cluster-key -b", broker.address()));
 }
@@ -22,6 +30,19 @@ fn nested_test() -> Command {
     test.args(["--exact", "environment::commands_use_the_broker_of_their_test"]).stdout(Stdio::piped());
     test.envs(std::env::var_os("CAUDAL_BIN").map(|_| ("CAUDAL_BIN", caudal_harness::cli::binary())));
     test
+}
+
+#[test]
+fn a_broker_exits_when_its_test_dies() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut test = nested_test();
+    test.arg("--nocapture").stderr(Stdio::piped()).env(DIE, "1").env("TMPDIR", directory.path());
+    let output = Process::spawn(test.env_remove("CAUDAL_BIN")).finish();
+    assert_eq!(output.code, 9, "{output:?}");
+    let pid: u32 = output.stderr.parse().unwrap();
+    // A process that has exited has no command line, even if nothing reaps it.
+    let command_line = || std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    wait::until("the broker exits", || wait::equal(command_line(), ""));
 }
 
 #[test]

@@ -5,13 +5,13 @@ use std::fs::File;
 use std::io;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tonic::transport::Channel;
 
-use crate::cli::Cli;
+use crate::cli::{self, Cli};
 use crate::cluster_key::KeyFile;
 use crate::fixture::Shared;
 use crate::port::Port;
@@ -80,7 +80,8 @@ impl Broker {
         let Some(fields) = ready_fields(&line) else {
             let (status, log) = (self.kill()?, self.log());
             return Err(io::Error::other(format!(
-                "the broker printed {line:?}, then {status}; its log:\n{log}"
+                "the broker {} printed {line:?}, then {status}; its log:\n{log}",
+                cli::binary().display()
             )));
         };
         self.ready = fields;
@@ -266,7 +267,8 @@ fn launch(launcher: &Cli, data: &Path, address: &str, settings: &[String]) -> io
     let log = File::options().create(true).append(true).open(log_path(data))?;
     let listen = format!("grpc.listen={address}");
     let settings: Vec<&str> = [&listen].into_iter().chain(settings).map(String::as_str).collect();
-    Ok(Process::spawn(launcher.command(serve(data, &settings)).stdin(Stdio::null()).stderr(log)))
+    // `caudal.rs` reads the variable, and the `Process` keeps the pipe open.
+    Ok(Process::spawn(launcher.command(serve(data, &settings)).env("EXIT_WITH_STDIN", "1").stderr(log)))
 }
 
 /// The fields of a line `ready key=value …`.

@@ -100,7 +100,7 @@ impl Fixture {
     /// Starts a cluster of `count` brokers.
     #[track_caller]
     pub fn cluster(mut self, count: usize) -> Cluster {
-        let directory = tempfile::tempdir().expect("a temporary directory can be created");
+        let directory = TempDir::with_prefix("caudal-test-").expect("a temporary directory can be created");
         let key = self.is_secured.then(|| KeyFile::create(directory.path()).expect("a key can be written"));
         self.settings.splice(..0, key.as_ref().map(KeyFile::setting));
         let cluster =
