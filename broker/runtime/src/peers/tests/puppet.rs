@@ -94,11 +94,12 @@ impl Puppet {
         timeout(LONG, heard).await.unwrap()
     }
 
-    /// The next envelope that is not empty.
+    /// The next envelope that is not a pulse. A pulse has only the time of day, and may come at any moment.
     pub(super) async fn envelope(&mut self) -> Envelope {
         loop {
             let envelope: Envelope = self.hear().await;
-            if envelope.encoded_len() > 0 {
+            let pulse = Envelope { wall_ms: envelope.wall_ms, ..Envelope::default() };
+            if envelope.encoded_len() > pulse.encoded_len() {
                 return envelope;
             }
         }
