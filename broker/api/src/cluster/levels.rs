@@ -23,6 +23,8 @@ use crate::limits::{LEVEL_CHECK_MS, LEVEL_WAIT_MS};
 /// Logs and audits every activation on the controller, including those that a request causes implicitly.
 pub(crate) async fn report_activations(context: RequestContext) {
     let (mut changes, mut known) = (context.views.changes(), None);
+    // This task may start after the election, and the next change may be an activation: note the current level first.
+    changes.mark_changed();
     while changes.changed().await.is_ok() {
         let catalog = context.views.catalog();
         // A new cluster activates its level once its founders have announced theirs, before it has topics or users.
