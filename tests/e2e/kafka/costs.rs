@@ -89,10 +89,8 @@ impl Counted {
             least = std::array::from_fn(|at| least[at].min((after[at] - before[at]) / items as f64));
         }
         let [allocations, bytes, writes, pool_switches] = least;
-        let cost = Cost { allocations, bytes, writes, pool_switches };
-        eprintln!("{cost:?}");
         assert!(allocations > 0.0, "the counted threads did not do the work");
-        cost
+        Cost { allocations, bytes, writes, pool_switches }
     }
 
     /// Each client sends its request, and gets no error.
