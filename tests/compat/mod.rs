@@ -23,3 +23,8 @@ mod secured;
 mod site;
 mod tiered;
 mod written;
+
+/// The programs of each release, in a module named `release_COMMIT`. `tests/build.rs` copies them from `releases/COMMIT/`.
+mod programs {
+    include!(concat!(env!("OUT_DIR"), "/programs.rs"));
+}
