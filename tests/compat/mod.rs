@@ -7,6 +7,7 @@ mod archives;
 mod backup;
 mod balancer;
 mod brokers;
+mod damaged_backup;
 mod data;
 mod features;
 mod holdings;

@@ -280,6 +280,10 @@ fn every_key_of_the_configuration_stays() {
         // With the keys that have no default: they stand there as comments.
         let is_key = |text: &str| text.chars().all(|c| c.is_ascii_lowercase() || c == '_');
         let set = |line: &str| match line.strip_prefix("# ") {
+            // The example's address is not in the default of `kafka.listen`.
+            Some(rest) if rest.starts_with("sasl_plaintext = ") => {
+                r#"sasl_plaintext = "127.0.0.1:9092""#.to_owned()
+            }
             Some(rest) if rest.split_once(" = ").is_some_and(|(key, _)| is_key(key)) => rest.to_owned(),
             _ => line.to_owned(),
         };

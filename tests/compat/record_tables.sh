@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Records the Iceberg tables of a release: one of each mode, and one with sibling columns. Its binaries write them to a MinIO server on
-# the loopback interface. Iceberg's paths are absolute, so lake/table/src/tests/releases.rs opens the tables under the same URLs.
+# Records the Iceberg tables of a release: one of each mode, one with sibling columns, and one with merged spellings.
+# Its binaries write them to a MinIO server on the loopback interface.
+# Iceberg's paths are absolute, so lake/table/src/tests/releases.rs opens the tables under the same URLs.
 #
 #   RELEASE=COMMIT CAUDAL_BIN=FILE CAUDAL_LAKE_BIN=FILE record_tables.sh      needs minio and curl
 set -Eeuo pipefail
@@ -67,6 +68,14 @@ put 0 b '{"at": "2026-02-05T00:00:00Z", "code": true, "user": {"id": "seven"}, "
 load siblings
 put 0 c '{"at": "2026-02-06T00:00:00Z", "code": "x"}'
 load siblings
+
+# `Total` and `total` share a column. `Code` and `code` do not, because one record has both. `order.net` becomes `order_net`.
+"$CAUDAL_BIN" --quiet topic delete t --yes
+"$CAUDAL_BIN" --quiet topic create t
+put 0 a '{"Total": 1, "Code": "A", "order.net": 10, "clicks": {"aB3": 1}}'
+load spellings
+put 0 b '{"total": 2, "Code": "B", "code": "b", "order.net": 20, "clicks": {"Ab3": 20}}'
+load spellings
 
 s3 "" | grep -oP '(?<=<Key>)[^<]+' | while read -r key; do
     s3 "/$key" --create-dirs --output "$scratch/tables/$key"

@@ -143,9 +143,8 @@ fn all(kept: &[Said]) -> Vec<Said> {
     let broker = Broker::start(&folder.path().join("data"), &settings).unwrap();
     // Not in the working directory, where every command would find the key.
     let key = KeyFile::create(&folder.path().join("secured")).unwrap();
-    let secured =
-        Broker::start(&folder.path().join("secured/data"), &[settings[0], settings[1], &key.setting()])
-            .unwrap();
+    let secured_settings = [settings[0], settings[1], "kafka.sasl_plaintext=127.0.0.1:0", &key.setting()];
+    let secured = Broker::start(&folder.path().join("secured/data"), &secured_settings).unwrap();
     // It takes connections, and never says a word.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let shell = |command: &str| {
@@ -156,6 +155,7 @@ fn all(kept: &[Said]) -> Vec<Said> {
         shell.env("DATA", broker.data()).env("NODE", broker.ready("node").unwrap());
         shell.env("SECURED", format!("--brokers {} --cluster-key {}", secured.address(), key.path.display()));
         shell.env("KAFKA", broker.ready("kafka").unwrap());
+        shell.env("SECURED_KAFKA", secured.ready("kafka").unwrap());
         shell.env("REGISTRY", format!("http://{}", broker.ready("registry").unwrap()));
         shell.env("NOBODY", nobody.local_addr().unwrap().to_string());
         shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path().join("config"));

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::compat::archives::{self, Fixture};
+use crate::compat::schemas::{register, registry};
 use crate::compat::site::{Site, assert_includes};
 use crate::compat::written::snapshot_control_partition;
 
@@ -15,6 +16,8 @@ const ARCHIVE: &str = "tiered";
 
 /// More than 64, so that a header has a merged link.
 const OBJECTS: usize = 66;
+
+const ORDER: &str = r#"{"total":{"cents":1999}}"#;
 
 fn start(directory: &Path, name: &str, upload_interval: &str) -> Site {
     let store = directory.join("store");
@@ -42,6 +45,32 @@ async fn upload(site: &Site, partition: i32, record: &str) {
     wait_for_storage(&admin, |storage| storage.partition != partition || storage.remote_end > last).await;
 }
 
+/// Waits until the store's newest export of the registry has this subject.
+async fn wait_for_export(site: &Site, subject: &str) {
+    let client = site.client().await;
+    wait::until_async("the registry is exported", async || {
+        let topic = client.admin().list_remote_topics().await?.topics.pop().ok_or("no topic")?;
+        let schemas = client.schemas().remote_export(&topic.store_id.ok_or("no store id")?).await?;
+        wait::that(schemas.export.ok_or("no export")?.subjects, |all| all.iter().any(|it| it.name == subject))
+    })
+    .await;
+}
+
+/// Leaves several exports in the store. Only the newest has the schema of the record that this appends to partition 1.
+async fn write_schemas(site: &Site) {
+    let money = r#"{"type": "record", "name": "Money", "fields": [{"name": "cents", "type": "long"}]}"#;
+    register(site, "money", "AVRO", money, &[]).await;
+    wait_for_export(site, "money").await;
+    register(site, "refunds", "PROTOBUF", r#"syntax = "proto3"; message Refund {}"#, &[]).await;
+    register(site, "deleted", "JSON", r#"{"type": "object"}"#, &[]).await;
+    site.ok("schema delete deleted --yes");
+    site.ok("schema compatibility refunds --set full");
+    let order = r#"{"type": "record", "name": "Order", "fields": [{"name": "total", "type": "Money"}]}"#;
+    register(site, "orders", "AVRO", order, &[("Money", "money")]).await;
+    wait_for_export(site, "orders").await;
+    site.input(ORDER).ok("produce events -p 1 --subject orders");
+}
+
 /// Partition 0 has many objects and a trimmed start. Partition 1 has an aborted and a committed transaction.
 async fn write(directory: &Path) -> Value {
     let site = start(directory, "1", "100ms");
@@ -55,6 +84,7 @@ async fn write(directory: &Path) -> Value {
         if value == "aborted" { producer.abort().await } else { producer.commit().await }.unwrap();
     }
     site.produce("events -p 1 -z zstd -H trace=7", "a=1 b=2 c=");
+    write_schemas(&site).await;
     upload(&site, 1, "d=4").await;
     for number in 0..OBJECTS {
         upload(&site, 0, &format!("object={number}")).await;
@@ -69,7 +99,7 @@ async fn write(directory: &Path) -> Value {
 
     let site = start(directory, "1", "1d");
     site.produce("events -p 0", "local=1");
-    json!({"uploaded": uploaded, "records": site.records("events")})
+    json!({"uploaded": uploaded, "records": site.records("events"), "registry": registry(&site).await})
 }
 
 async fn fixtures() -> impl Iterator<Item = Fixture> {
@@ -78,11 +108,13 @@ async fn fixtures() -> impl Iterator<Item = Fixture> {
     archives::fixtures(ARCHIVE)
 }
 
-/// Adds objects to those of the release, and reads all of them after a kill.
+/// Adds objects and an export of the registry to those of the release, and reads all records after a kill.
 async fn continue_uploads(site: &mut Site) {
     for partition in [0, 1] {
         upload(site, partition, "upgraded=1").await;
     }
+    register(site, "upgraded", "AVRO", r#""long""#, &[]).await;
+    wait_for_export(site, "upgraded").await;
     let grown = site.records("events");
     site.kill_and_restart();
     assert_eq!(site.records("events"), grown);
@@ -108,6 +140,12 @@ async fn a_new_cluster_recovers_a_tiered_topic_from_its_store() {
         // Without `--force`, the result would depend on the age of the archive.
         site.ok("remote recover events --force --yes");
         assert_includes(&site.records("events"), &fixture.saved["uploaded"]);
+        // Release 0.4.0 exported no schemas.
+        if let Some(saved) = fixture.saved.get("registry") {
+            assert_includes(&registry(&site).await, saved);
+            let decoded = site.ok("consume events -p 1 -e --decode");
+            assert!(decoded.contains(ORDER), "{decoded}");
+        }
         continue_uploads(&mut site).await;
     }
 }

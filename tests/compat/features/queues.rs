@@ -12,6 +12,8 @@ use crate::compat::site::{Site, assert_includes, when_available};
 
 const HOUR_MS: u32 = 3_600_000;
 
+const REASON: &str = "no such customer";
+
 /// The topic, the dead letter topic, the queue and the share group.
 fn names(stage: &str) -> [String; 4] {
     ["tasks", "failed", "jobs", "shared"].map(|stem| colocated(&format!("{stem}-{stage}")))
@@ -44,6 +46,7 @@ async fn settle(
     outcome: Outcome,
     duration_ms: Option<u32>,
 ) {
+    let reason = if outcome == Outcome::Reject { REASON } else { "" };
     let (token, outcome) = (Bytes::copy_from_slice(token), outcome.into());
     let settlements = vec![v1::Settlement {
         token,
@@ -51,7 +54,7 @@ async fn settle(
         last_offset: offset,
         outcome,
         duration_ms,
-        ..Default::default()
+        reason: reason.into(),
     }];
     let request = v1::SettleRequest { queue: queue.to_owned(), settlements, ..Default::default() };
     let mut service = QueueServiceClient::new(site.channel());
@@ -75,7 +78,14 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
         wait::equal(&describe(site, queue)["totals"]["dead_lettered"], 1)
     });
     site.client().await.admin().new_queue(shared).share_group(true).topic(topic).create().await.unwrap();
-    json!({"token": BASE64_STANDARD.encode(token), "queue": describe(site, queue), "shared": describe(site, shared)})
+    let dead_letters = site.json(format!("queue dead-letters {queue}"));
+    assert!(dead_letters.to_string().contains(REASON), "{dead_letters}");
+    json!({
+        "token": BASE64_STANDARD.encode(token),
+        "queue": describe(site, queue),
+        "shared": describe(site, shared),
+        "dead_letters": dead_letters,
+    })
 }
 
 /// A queue's description, without the parts that contain durations.
@@ -88,9 +98,13 @@ fn describe(site: &Site, queue: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_keeps_its_leases_attempts_order_and_dead_letters() {
     super::upgrade("queues", async |site: &mut Site, stage: &str, saved: &Value| {
-        let [topic, _, queue, shared] = &names(stage);
-        // The lag is unknown until the topic has a leader.
+        let [topic, failed, queue, shared] = &names(stage);
+        // The lag and the number of dead letters are unknown until their topics have leaders.
         site.consume(topic);
+        site.consume(failed);
+        if let Some(dead_letters) = saved.get("dead_letters") {
+            assert_includes(&site.json(format!("queue dead-letters {queue}")), dead_letters);
+        }
         assert_includes(&describe(site, queue), &saved["queue"]);
         assert_includes(&describe(site, shared), &saved["shared"]);
         receive(site, queue, &[(4, 2)]).await;

@@ -24,13 +24,21 @@ const FORMS: [&str; 3] = ["text", "normalized", "descriptor"];
 struct Variant {
     position: usize,
     form: &'static str,
+    /// Whether the id's numbering skips the entry.
+    skips: bool,
     /// Also the schema's package.
     topic: String,
 }
 
-fn variants() -> impl Iterator<Item = Variant> {
-    (0..POSITIONS.len()).flat_map(|position| {
-        FORMS.map(|form| Variant { position, form, topic: format!("map_{}_{form}", POSITIONS[position]) })
+/// A normalized text gets an id that skips the entry, except in release 0.4.0.
+fn variants(normalized_skips: bool) -> impl Iterator<Item = Variant> {
+    (0..POSITIONS.len()).flat_map(move |position| {
+        FORMS.map(|form| Variant {
+            position,
+            form,
+            skips: normalized_skips && form == "normalized",
+            topic: format!("map_{}_{form}", POSITIONS[position]),
+        })
     })
 }
 
@@ -66,16 +74,16 @@ impl Variant {
     }
 
     /// The message indexes and the message of each record, and what it means. The first three are an `Order`, a `Created` and a
-    /// `Cancelled` from a serializer that counts the entry.
+    /// `Cancelled` in the id's numbering.
     fn records(&self) -> Vec<(Vec<u8>, Value)> {
         // Two indexes in zigzag encoding, followed by field 1.
         let nested = |index: usize| vec![4, 0, 2 * index as u8, 0x0a, 1, b'x'];
-        let counted = |index: usize| nested(index + usize::from(self.position <= index));
+        let numbered = |index: usize| nested(index + usize::from(!self.skips && self.position <= index));
         let meanings = [json!({"a": "x"}), json!({"b": "x"})];
         let mut records = vec![
             (b"\0\x0a\x06\x0a\x01k\x12\x01v".to_vec(), json!({"labels": {"k": "v"}})),
-            (counted(0), meanings[0].clone()),
-            (counted(1), meanings[1].clone()),
+            (numbered(0), meanings[0].clone()),
+            (numbered(1), meanings[1].clone()),
         ];
         // A serializer that skips the entry gives its index to the next message. No record is an entry, so that is unambiguous.
         records.extend(meanings.get(self.position).map(|meaning| (nested(self.position), meaning.clone())));
@@ -96,10 +104,10 @@ impl Variant {
     }
 }
 
-/// Returns the id of each variant.
+/// Returns the id of each variant, and the numbering of the normalized ones.
 pub(super) async fn write(site: &Site) -> Value {
-    let mut ids = json!({});
-    for variant in variants() {
+    let mut ids = json!({"normalized_skips": true});
+    for variant in variants(true) {
         let id = variant.register(site).await;
         site.create_topic(&format!("{} -c schema.validation.value=full", variant.topic));
         variant.produce(site, id).await;
@@ -113,14 +121,15 @@ pub(super) async fn write(site: &Site) -> Value {
 async fn records_of_nested_messages_next_to_a_map_keep_their_types() {
     for fixture in super::fixtures().await {
         let mut site = Site::start(&fixture.path.join("1"), None);
-        for variant in variants() {
+        let normalized_skips = fixture.saved["maps"]["normalized_skips"] == true;
+        for variant in variants(normalized_skips) {
             let (topic, id) = (&variant.topic, variant.register(&site).await);
             assert_eq!(id, fixture.saved["maps"][topic], "{topic} keeps its id");
             variant.produce(&site, id).await;
             site.input(r#"{"b": "x"}"#).ok(format!("produce {topic} --encode --message Order.Cancelled"));
         }
         site.kill_and_restart();
-        for variant in variants() {
+        for variant in variants(normalized_skips) {
             let (topic, meanings) = (&variant.topic, variant.meanings());
             assert_eq!(
                 decoded(&site, topic),

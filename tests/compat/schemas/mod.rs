@@ -2,6 +2,7 @@
 //!
 //! The tests compare identifiers and the meaning of records. They ignore the text that the registry serves, which may change.
 
+mod dialects;
 mod formats;
 mod maps;
 
@@ -20,9 +21,10 @@ const ARCHIVE: &str = "schemas";
 async fn write(directory: &Path) -> Value {
     let site = Site::start(&directory.join("1"), None);
     let maps = maps::write(&site).await;
+    let dialects = dialects::write(&site).await;
     site.create_topic("filler");
     snapshot_control_partition(site.client().await.admin(), "filler").await;
-    json!({"maps": maps, "formats": formats::write(&site).await})
+    json!({"maps": maps, "dialects": dialects, "formats": formats::write(&site).await})
 }
 
 async fn fixtures() -> impl Iterator<Item = Fixture> {

@@ -27,6 +27,11 @@ fn has_siblings(archive: &Path) -> bool {
     !archive.ends_with("304e1a6/tables.tar.gz")
 }
 
+/// Releases before 0.5.0 gave each spelling of a name its own column.
+fn has_spellings(archive: &Path) -> bool {
+    has_siblings(archive) && !archive.ends_with("b747525/tables.tar.gz")
+}
+
 async fn open(archive: &Path, mode: Mode) -> World {
     open_named(archive, &format!("{mode:?}").to_lowercase(), mode).await
 }
@@ -145,6 +150,21 @@ async fn sibling_columns_of_a_release_are_continued_and_merged() {
             world.select("t", &["_src_offset", "code", "code_2", "code_3", "user", "total"]).await,
             expected
         );
+    }
+}
+
+/// Release 0.5.0 also merged the nested keys of `clicks`. That was a bug, so nothing is asserted about their values.
+#[tokio::test]
+async fn spellings_keep_the_columns_that_a_release_gave_them() {
+    let archives: Vec<PathBuf> = archives().into_iter().filter(|archive| has_spellings(archive)).collect();
+    assert!(!archives.is_empty(), "no release has merged spellings");
+    for archive in archives {
+        let world = open_named(&archive, "spellings", Mode::Append).await;
+        let mut member = world.member(&[0]).await;
+        member.put("c", r#"{"total": 3, "code": "c", "order.net": 30}"#).await;
+        member.put("d", r#"{"Total": 4, "Code": "D"}"#).await;
+        let rows = world.select("t", &["Total", "Code", "code_2", "order_net"]).await;
+        assert_eq!(rows, ["1 A - 10", "2 B b 20", "3 - c 30", "4 D - -"]);
     }
 }
 
