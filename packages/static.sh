@@ -2,6 +2,8 @@
 # Compiles caudal and caudal-lake as static binaries, in target/release. Run it in the repository's root.
 # With PGO=1, caudal is compiled by pgo/build.sh.
 set -Eeuo pipefail
+# The binary must not contain or need an AWS-LC that happens to be installed on this machine.
+export AWS_LC_SYS_USE_SYSTEM=0
 static=(-C target-feature=+crt-static)
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}
 

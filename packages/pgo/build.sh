@@ -3,6 +3,8 @@
 # It needs the llvm-profdata of rustc's LLVM version: `rustup component add llvm-tools`, or set LLVM_PROFDATA.
 # usage: build.sh [FLAG…]       the flags are for rustc, when it links the final binary
 set -Eeuo pipefail
+# The binary must not contain or need an AWS-LC that happens to be installed on this machine.
+export AWS_LC_SYS_USE_SYSTEM=0
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 profdata=${LLVM_PROFDATA:-$(rustc --print target-libdir)/../bin/llvm-profdata}

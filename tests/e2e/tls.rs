@@ -166,8 +166,3 @@ fn data_is_closed_to_other_users_and_an_open_key_is_a_warning() {
         paths.extend(path.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path()));
     }
 }
-
-#[test]
-fn no_cryptography_of_the_building_machine_is_linked() {
-    assert_eq!(option_env!("AWS_LC_SYS_USE_SYSTEM"), Some("0"), ".cargo/config.toml sets it");
-}

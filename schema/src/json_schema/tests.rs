@@ -75,6 +75,8 @@ fn patterns_follow_ecma_262() {
         (r"\bb.\b", "a bc", "abc"),
         (r"^[\w-.]+\/[^\s[]{2,3}$", "a-.b/éé", "a/[["),
         (r"^\p{Lu}\u00e9{x}$", "Éé{x}", "éé{x}"),
+        (r"^\p{Alphabetic}+$", "José", "R2"),
+        (r"^\p{Extended_Pictographic}$", "🚚", "a"),
         (r"^(?!\.)(?!.*\.\.)[a-z.]+@x$", "a.b@x", "a..b@x"),
         (r"^(?=.*\d)(?<ahead>\w+)(?<!ab)$", "1ba", "1ab"),
         (r"(?<=a+b)c|^(?:x*)*$", "aabc", "bac"),
