@@ -10,6 +10,7 @@ mod candidate;
 mod change;
 mod delete;
 mod import;
+mod invalid;
 pub mod limits;
 mod parse;
 mod permissions;
@@ -24,6 +25,7 @@ pub mod validation;
 mod view;
 
 pub use self::change::{Change, Decision};
+pub use self::invalid::InvalidVersion;
 pub use self::permissions::Caller;
 pub use self::state::{State, Stored};
 pub use self::view::{LATEST, View};

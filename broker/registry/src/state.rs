@@ -31,6 +31,8 @@ pub struct Stored {
     pub(crate) digest: Guid,
     pub(crate) is_imported: bool,
     pub(crate) parsed_digests: OnceLock<Digests>,
+    /// Why it does not compile, once that has been tried with all of its references.
+    pub(crate) compile_error: OnceLock<Option<String>>,
 }
 
 impl Stored {
@@ -130,7 +132,15 @@ impl State {
         for it in &definition.references {
             Arc::make_mut(&mut self.references).insert((it.subject.clone(), it.version, id));
         }
-        let stored = Stored { id, guid, definition, digest, is_imported, parsed_digests: OnceLock::new() };
+        let stored = Stored {
+            id,
+            guid,
+            definition,
+            digest,
+            is_imported,
+            parsed_digests: OnceLock::new(),
+            compile_error: OnceLock::new(),
+        };
         self.schemas.insert(id, Arc::new(stored));
     }
 

@@ -39,6 +39,8 @@ pub enum ProblemKind {
     OtherCluster,
     /// A topic rejects records, because its subject has no schema.
     SchemaMissing,
+    /// A stored schema does not compile in this build.
+    SchemaInvalid,
 }
 
 impl ProblemKind {
@@ -60,6 +62,7 @@ impl ProblemKind {
         ProblemKind::NoSeeds,
         ProblemKind::OtherCluster,
         ProblemKind::SchemaMissing,
+        ProblemKind::SchemaInvalid,
     ];
 
     /// Its public name.
@@ -81,6 +84,7 @@ impl ProblemKind {
             ProblemKind::NoSeeds => "no-seeds",
             ProblemKind::OtherCluster => "other-cluster",
             ProblemKind::SchemaMissing => "schema-missing",
+            ProblemKind::SchemaInvalid => "schema-invalid",
         }
     }
 
@@ -92,6 +96,7 @@ impl ProblemKind {
                 | ProblemKind::BudgetNearlyFull
                 | ProblemKind::NoSeeds
                 | ProblemKind::OtherCluster
+                | ProblemKind::SchemaInvalid
                 | ProblemKind::SchemaMissing
                 | ProblemKind::UploadsBlocked
         )
@@ -154,6 +159,11 @@ impl Problems {
             text: text.clone(),
         });
         all.collect()
+    }
+
+    /// Whether `subject` has a problem of this kind.
+    pub fn has(&self, kind: ProblemKind, subject: &str) -> bool {
+        self.known().contains_key(&(kind, subject.to_owned()))
     }
 
     /// The text of the first problem of this kind.

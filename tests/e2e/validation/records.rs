@@ -1,6 +1,7 @@
 //! Which records a topic accepts, and how it reports the others.
 
 use caudal_client::SchemaExport;
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::Reason;
 use caudal_tests::api::Stage;
@@ -116,4 +117,25 @@ async fn an_unknown_id_is_retriable_while_the_registry_is_being_migrated() {
         let error = stage.api.send_batch("t", 0, sequenced(0, &framed(7, b""))).await.unwrap_err();
         assert_eq!(error.retriable, following, "{}", error.message);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_names_a_stored_schema_that_does_not_compile_until_it_is_deleted() {
+    let source = Stage::new().await;
+    register(&source.broker, "broken", "JSON", r#"{"pattern":"a"}"#).await;
+    register(&source.broker, "t-value", "JSON", r#"{"pattern":"^\\p{Alphabetic}+$"}"#).await;
+    let mut export = sdk::connect(&source).await.schemas().export().await.unwrap();
+    export.schemas[0].definition.text = r#"{"pattern":"\\p{Secret}"}"#.into();
+
+    let mut stage = Stage::new().await;
+    sdk::connect(&stage).await.schemas().import(&export).run().await.unwrap();
+    stage.api.create("t", 1, &[FULL, JSON]).await;
+    stage.crash().await;
+    send(&stage, "t", "\"José\"".as_bytes()).await.unwrap();
+    let warnings = || stage.json("cluster health")["warnings"].to_string();
+    let text = wait::until("health names the schema", || wait::contains(warnings(), "schema-invalid"));
+    assert!(text.contains("broken") && !text.contains("t-value") && !text.contains("Secret"), "{text}");
+
+    sdk::connect(&stage).await.schemas().delete("broken", None, false).await.unwrap();
+    wait::until("the warning ends", || wait::that(warnings(), |text| !text.contains("schema-invalid")));
 }

@@ -67,6 +67,10 @@ impl RequestContext {
 
 /// Makes no call by itself until the cluster has schemas.
 pub(crate) async fn run(context: RequestContext) {
+    tokio::join!(follow(&context), health::report_invalid_schemas(&context));
+}
+
+async fn follow(context: &RequestContext) {
     let (follower, reported) = (&context.schemas, Arc::clone(&context.schemas));
     let (bytes_max, mut inspected) = (context.about.registry.bytes as u64, None);
     context.report_usage(move || {
@@ -76,13 +80,13 @@ pub(crate) async fn run(context: RequestContext) {
     loop {
         let number = follower.requested.load(SeqCst);
         if context.has_schemas() || number > follower.served.borrow().0 {
-            let outcome = catch_up(&context).await.map(|state| follower.state.store(Some(state)));
+            let outcome = catch_up(context).await.map(|state| follower.state.store(Some(state)));
             follower.served.send_replace((number, outcome.err()));
         }
         let end = context.schema_snapshot().map(|state| state.end());
         let current = Some((context.views.leads_control(), context.views.catalog().revision(), end));
         if std::mem::replace(&mut inspected, current) != current {
-            health::report(&context);
+            health::report(context);
         }
         let _ = timeout(Duration::from_millis(SCHEMAS_POLL_MS), follower.wake.notified()).await;
     }

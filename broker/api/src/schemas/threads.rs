@@ -15,10 +15,12 @@ pub enum Work {
     Check,
     /// The same for the writer whose turn it is. All other writers wait for it, so it must not queue behind its user's checks.
     CheckInTurn,
+    /// Compiles all stored schemas.
+    Health,
 }
 
 /// For each kind of work. A caller, which is a user or else an address, holds one permit of each.
-pub(super) struct Threads([Permits<String>; 3]);
+pub(super) struct Threads([Permits<String>; 4]);
 
 impl Default for Threads {
     fn default() -> Threads {
