@@ -22,9 +22,7 @@ fn the_first_record_comes_back_as_the_readme_says() {
     let broker = Fixture::new().broker();
     let blocks = blocks("README.md", "The first record");
     let [commands, output] = &blocks[..] else { panic!("a block of commands and one of output") };
-    let alias = commands.lines().next().unwrap();
-    assert!(alias.starts_with("alias caudal="), "{alias}");
-    let said = shell(&broker, &commands.replacen(alias, "", 1)).finish().success().unwrap();
+    let said = shell(&broker, commands).finish().success().unwrap();
     assert_eq!(said.lines().last(), Some(output.as_str()), "{said}");
 }
 

@@ -5,6 +5,7 @@
 //! * Every command must succeed, except on a line with the comment `# fails`, which must fail.
 //! * A line that starts with `caudal serve` runs in the background. The next other command waits until the broker is ready.
 //!   The line may continue after its `&`, to save the process id.
+//! * `caudal` is in `target/debug/`, as for a reader. Only the README's own line makes it a command.
 //! * The directory contains a copy of `config/`. Each `127.0.0.1:PORT` or `localhost:PORT` in it, in the page and among the
 //!   broker's defaults is replaced by the same free port wherever it occurs.
 
@@ -72,8 +73,15 @@ fn commands(page: &str) -> Vec<&str> {
     commands
 }
 
+/// The line with which the README's reader prepares each terminal.
+fn readme_setup() -> String {
+    let readme = fs::read_to_string(in_repository("README.md")).unwrap();
+    let line = commands(&readme).into_iter().find(|line| line.contains("target/debug"));
+    line.expect("the README makes `caudal` a command").to_owned()
+}
+
 fn script(page: &str) -> Result<String, String> {
-    let mut script = PROLOGUE.to_owned();
+    let mut script = format!("{PROLOGUE}{}\n", readme_setup());
     let mut is_starting = false;
     for line in commands(page).join("\n").replace("\\\n", "").lines().filter(|line| !line.trim().is_empty()) {
         let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
@@ -197,23 +205,24 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     ports.copy(&in_repository("config"), &root.join("work/config"));
-    for name in ["bin", "ready"] {
-        fs::create_dir(root.join(name)).unwrap();
+    for name in ["work/target/debug", "ready"] {
+        fs::create_dir_all(root.join(name)).unwrap();
     }
     fs::write(root.join("script"), script).unwrap();
     fs::write(root.join("wrapper"), WRAPPER).unwrap();
     fs::set_permissions(root.join("wrapper"), fs::Permissions::from_mode(0o755)).unwrap();
     // A file that this process wrote may still be open in another test's forked child, and then cannot be executed.
-    Process::spawn(environment::command("cp").args(["wrapper", "bin/caudal"]).current_dir(root))
-        .finish()
-        .success()
-        .unwrap();
+    Process::spawn(
+        environment::command("cp").args(["wrapper", "work/target/debug/caudal"]).current_dir(root),
+    )
+    .finish()
+    .success()
+    .unwrap();
     let listeners = DEFAULT_LISTENERS.map(|(name, port)| format!("{name},{port},{}", ports.free(port)));
     let log = fs::File::options().create(true).append(true).open(root.join("log")).unwrap();
     let shell = environment::command("bash")
         .arg(root.join("script"))
         .current_dir(root.join("work"))
-        .env("PATH", format!("{}/bin:{}", root.display(), std::env::var("PATH").unwrap()))
         .envs([("HOME", root), ("RUNNER", root), ("RUNNER_BINARY", &fs::canonicalize(binary()).unwrap())])
         // A busy machine can exceed the default. This is below the limit of a line, so that the command reports its error.
         .env("CAUDAL_TIMEOUT", "60s")
