@@ -6,6 +6,7 @@
 //! ```
 
 use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tempfile::TempDir;
@@ -25,6 +26,7 @@ pub(crate) struct Shared {
 #[must_use]
 pub struct Fixture {
     launcher: Cli,
+    parent: PathBuf,
     settings: Vec<String>,
     topics: Vec<String>,
     is_secured: bool,
@@ -42,6 +44,7 @@ impl Fixture {
     pub fn new() -> Fixture {
         Fixture {
             launcher: Cli::offline(),
+            parent: std::env::temp_dir(),
             settings: Vec::new(),
             topics: Vec::new(),
             is_secured: false,
@@ -86,6 +89,19 @@ impl Fixture {
         Fixture { launcher, ..self }
     }
 
+    /// For a test of balancing, which fills no disk beyond 70 percent. If the temporary directory is too full, the data is in memory.
+    #[track_caller]
+    pub fn with_free_disk_space(self) -> Fixture {
+        for parent in [std::env::temp_dir(), PathBuf::from("/dev/shm")] {
+            let Ok(disk) = rustix::fs::statvfs(&parent) else { continue };
+            let used = disk.f_blocks.saturating_sub(disk.f_bfree);
+            if used <= 2 * disk.f_bavail && disk.f_bavail * disk.f_frsize >= 1 << 30 {
+                return Fixture { parent, ..self };
+            }
+        }
+        panic!("set TMPDIR to a disk that is at most two thirds full, and has 1 GiB free");
+    }
+
     /// Returns as soon as the brokers are ready, for a test of what happens next, or of the first connection.
     pub fn without_waiting(self) -> Fixture {
         Fixture { waits: false, ..self }
@@ -100,7 +116,8 @@ impl Fixture {
     /// Starts a cluster of `count` brokers.
     #[track_caller]
     pub fn cluster(mut self, count: usize) -> Cluster {
-        let directory = TempDir::with_prefix("caudal-test-").expect("a temporary directory can be created");
+        let directory = TempDir::with_prefix_in("caudal-test-", &self.parent)
+            .expect("a temporary directory can be created");
         let key = self.is_secured.then(|| KeyFile::create(directory.path()).expect("a key can be written"));
         self.settings.splice(..0, key.as_ref().map(KeyFile::setting));
         let cluster =

@@ -28,14 +28,6 @@ fn wait_until_idle(cluster: &Cluster) {
     });
 }
 
-/// Balancing fills no disk beyond 70 percent, and these brokers use that of the machine.
-fn has_space(cluster: &Cluster) -> bool {
-    list(&cluster.json("cluster balancer status")["nodes"]).iter().all(|node| {
-        let [used, capacity] = ["disk_used_bytes", "disk_bytes"].map(|key| node[key].as_u64().unwrap_or(0));
-        3 * used <= 2 * capacity
-    })
-}
-
 fn metric(brokers: &[Broker], name: &str) -> f64 {
     brokers.iter().map(|broker| scrape(broker)[name]).sum()
 }
@@ -120,13 +112,13 @@ fn three_brokers_with_unreplicated_offsets_are_not_healthy() {
     cluster.wait_until_healthy();
 }
 
-/// Only the full form waits for the moves, which begin after a minute.
+/// The moves begin after a minute.
 #[test]
 fn full_mode_shows_its_plan_and_its_moves_leave_the_cluster_healthy() {
-    let (cluster, _) = grown(size(1, 12 * 1024));
+    let (cluster, _) = grown(size(5 * 1024, 12 * 1024));
     let plan = cluster.json("cluster balancer set --mode full --dry-run");
     let fills = list(&plan["moves"]).iter().any(|it| list(&it["to"]).contains(&json!(4)));
-    assert!(fills || !has_space(&cluster), "{plan}");
+    assert!(fills, "{plan}");
     cluster.fails("cluster balancer set --mode full --json", 2);
     assert_eq!(cluster.json("cluster balancer status")["mode"], "repair");
     assert_eq!(
@@ -134,11 +126,7 @@ fn full_mode_shows_its_plan_and_its_moves_leave_the_cluster_healthy() {
         json!([])
     );
     assert_eq!(cluster.json("cluster balancer status")["pinned_partitions"], 4 + 16);
-    if size(true, false) {
-        return;
-    }
 
-    assert!(has_space(&cluster), "set TMPDIR to a disk that is at most two thirds full");
     cluster.json("cluster unpin large");
     wait::until("a copy is in progress", || {
         let moves = list(&cluster.json("cluster move-status")["partitions"]);

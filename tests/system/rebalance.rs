@@ -39,7 +39,7 @@ fn shares(plan: &Value, when: &str, what: &str) -> Vec<u64> {
 
 /// Three brokers with the topic `large` of four equal partitions, and an empty fourth. Returns the records of each partition.
 pub(crate) fn grown(kib: usize) -> (Cluster, String) {
-    let mut cluster = Fixture::new().cluster(3);
+    let mut cluster = Fixture::new().with_free_disk_space().cluster(3);
     // On a slow machine, the controller would fill the fourth broker first.
     cluster.ok("cluster balancer set --mode repair");
     cluster.create_topic("large -p 4 -r 3 -c max.message.bytes=65536");
