@@ -16,7 +16,6 @@ export CAUDAL_CI_RUN="$$-$RANDOM$RANDOM"
 exec </dev/null
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-lake_target=$(realpath -m "${CARGO_TARGET_DIR:-lake/target}")
 scratch=$(mktemp -d)
 touch "$scratch/times" "$scratch/tests.log"
 names=()
@@ -51,23 +50,29 @@ select_parts() {
     if [ $# -gt 0 ]; then selected=("$@"); else selected=("${names[@]}"); fi
 }
 
-# run_part NAME: runs a part in a subshell and records its time and result. It fails if it skips anything, except advisories.
+# run_part NAME: runs a part in a subshell and records its elapsed time, its CPU time and its result. It fails if it skips
+# anything, except advisories.
 # Do not call it in a condition, where bash ignores `set -e`; `passed` tells the result.
 run_part() {
-    local name=$1 began=$SECONDS log=$scratch/$1.output result=ok
+    local name=$1 began=$SECONDS log=$scratch/$1.output result=ok cpu
     echo "=== $name"
     set +e
     (
-        set -e
-        "part_${name//-/_}"
+        # This shell has no other children, so their time excludes the parts that run alongside.
+        trap 'times >"$scratch/$name.cpu"' EXIT
+        (
+            set -e
+            "part_${name//-/_}"
+        )
     ) 2>&1 | tee "$log"
     [ "${PIPESTATUS[0]}" -eq 0 ] || result=FAILED
     set -e
     if grep -q '!!! SKIPPED' "$log" && [ "$result" = ok ]; then
         if [ "$name" = advisories ]; then result=skipped; else result="FAILED (it skipped a check)"; fi
     fi
-    echo "--- $name: $result, $((SECONDS - began)) s"
-    printf '%6d s  %-18s %s\n' $((SECONDS - began)) "$name" "$result" >>"$scratch/times"
+    cpu=$(awk -F '[ms ]+' '{ sum += 60 * ($1 + $3) + $2 + $4 } END { printf "%.0f", sum }' "$scratch/$name.cpu")
+    echo "--- $name: $result, $((SECONDS - began)) s, $cpu s of CPU time"
+    printf '%6d s %6d s  %-18s %s\n' $((SECONDS - began)) "$cpu" "$name" "$result" >>"$scratch/times"
 }
 
 passed() { ! grep -q FAILED "$scratch/times"; }
@@ -118,8 +123,9 @@ left_behind() {
 summary() {
     [ -s "$scratch/times" ] || return 0
     echo "=== times"
+    echo " elapsed      CPU"
     cat "$scratch/times"
-    printf '%6d s  in all\n' "$SECONDS"
+    printf '%6d s %6d s  in all\n' "$SECONDS" "$(awk '{ sum += $3 } END { print sum }' "$scratch/times")"
     [ -s "$scratch/tests.log" ] || return 0
     echo "=== tests that took more than 10 s"
     sed -n 's/^test \(.*\) \.\.\. .*<\([0-9.]*\)s>$/\2 \1/p' "$scratch/tests.log" | sort -rn |
@@ -142,7 +148,7 @@ finish() {
     done
     summary
     if ! passed; then
-        echo "ci: FAILED in: $(awk '/FAILED/ { print $3 }' "$scratch/times" | xargs)" >&2
+        echo "ci: FAILED in: $(awk '/FAILED/ { print $5 }' "$scratch/times" | xargs)" >&2
         code=1
     elif [ "$code" -ne 0 ]; then
         echo "ci: FAILED (exit $code)" >&2
@@ -192,11 +198,17 @@ install_rust() {
     fi
 }
 
-# What both suites need. A part of .ci/long installs the rest itself.
+# What a build needs.
 part_tools() {
     need cc gcc libc6-dev
     need git git ca-certificates
     need python3 python3
+    install_rust
+    cargo --version
+}
+
+# What the parts of .ci/run need. A part of .ci/long installs the rest itself.
+part_packages() {
     python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv-module python3-venv
     need mkfs.ext4 e2fsprogs
     need mkfs.xfs xfsprogs
@@ -209,8 +221,6 @@ part_tools() {
     need npm npm
     need kcat kcat
     need chromium chromium
-    install_rust
-    cargo --version
 }
 
 # --- cargo -------------------------------------------------------------------------------------------------------
@@ -225,22 +235,28 @@ timed() {
     ) 2>&1 | tee -a "$scratch/tests.log"
 }
 
+# Builds the test targets that `cargo test` omits, once per run, and lists them for .ci/start_tests.py.
+build_named_tests() {
+    if [ -e "$scratch/named-tests" ]; then return; fi
+    cargo test --locked --workspace --test system --test service --no-run --quiet \
+        --message-format json-render-diagnostics >"$scratch/named-tests" ||
+        die "the system suite does not compile. If the error is in a program of a release, users who upgrade caudal-client get it" \
+            "too: leave the program as it is, and see docs/internals/releases.md"
+}
+
 # The binaries that `cargo test --workspace` builds, for all scripts. Built by package, they would be compiled again.
 use_test_binaries() {
     export CAUDAL_BIN=$target/debug/caudal CHECK_HISTORY=$target/debug/check-history
     export WORKER_BIN=$target/debug/examples/worker
 }
 
-# with_clippy COMMAND…: runs cargo with clippy as the compiler of the workspace's own crates, as `cargo clippy` does.
-with_clippy() { RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) CLIPPY_ARGS=-Dwarnings "$@"; }
-
-# lake_cargo SUBCOMMAND ARGUMENT…: cargo for lake/. A separate `cargo clippy` would check all of its dependencies a second time.
-lake_cargo() { with_clippy cargo "$1" --locked --manifest-path lake/Cargo.toml --workspace "${@:2}"; }
+# lake_cargo SUBCOMMAND ARGUMENT…: cargo for lake/. In the broker's target directory, it reuses the dependencies that both have.
+lake_cargo() { cargo "$1" --locked --manifest-path lake/Cargo.toml --target-dir "$target" --workspace "${@:2}"; }
 
 # Builds the binaries of lake/ with the features of its tests, so that no dependency is compiled twice.
 use_lake_binaries() {
     lake_cargo build --all-targets --quiet
-    export CAUDAL_LAKE_BIN=$lake_target/debug/caudal-lake RECOMMENDER_BIN=$lake_target/debug/examples/recommender
+    export CAUDAL_LAKE_BIN=$target/debug/caudal-lake RECOMMENDER_BIN=$target/debug/examples/recommender
 }
 
 trap finish EXIT

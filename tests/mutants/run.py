@@ -112,7 +112,7 @@ def type_check(bugs):
         altered[bug["file"]] = switches.planted(altered.get(bug["file"]) or (ROOT / bug["file"]).read_text(), bug)
     copy_tree(altered, copy)
     command = ["cargo", "check", "-q", "--locked", "--workspace", "--keep-going", "--manifest-path", copy / "Cargo.toml"]
-    # Dependencies are shared with clippy. A wrapper gives the altered crates other file names than the real ones have.
+    # Dependencies are shared with rustdoc. A wrapper gives the altered crates other file names than the real ones have.
     environment = {"CARGO_TARGET_DIR": str(ROOT / "target"), **os.environ} | {"RUSTC_WORKSPACE_WRAPPER": shutil.which("env")}
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
     if done.returncode:
