@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Stdio;
 
 use caudal_harness::{Process, environment};
 use caudal_tests::repository::in_repository;
@@ -127,7 +128,10 @@ fn on_another_system_the_brokers_build_names_the_container_image_and_the_sdk_is_
     Process::spawn(&mut rustc).finish().success().unwrap();
     for (system, expected) in [("linux", 0), ("macos", 1), ("windows", 1)] {
         let mut command = environment::command(&script);
-        let output = Process::spawn(command.env("CARGO_CFG_TARGET_OS", system)).finish().success().unwrap();
+        let output = Process::spawn(command.env("CARGO_CFG_TARGET_OS", system).stdout(Stdio::piped()))
+            .finish()
+            .success()
+            .unwrap();
         let errors: Vec<_> = output.lines().filter(|line| line.starts_with("cargo::error=")).collect();
         assert_eq!(errors.len(), expected, "{output}");
         assert!(errors.iter().all(|error| error.contains("container image")), "{output}");
