@@ -41,6 +41,8 @@ pub struct Summary {
     pub delimiter: Option<char>,
     /// The names and types of the columns of CSV.
     pub columns: Vec<(String, &'static str)>,
+    /// The rows of CSV that become no record, other than the header and empty rows.
+    pub skipped_rows: u64,
     /// Everything that was skipped, renamed or assumed.
     pub warnings: Vec<String>,
 }

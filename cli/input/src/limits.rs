@@ -27,11 +27,11 @@ pub(crate) const KEYS_IN_MEMORY: usize = 1 << 20;
 /// The buffers for reading that file, together.
 pub(crate) const KEY_MERGE_BYTES: usize = 1024 * 1024;
 
-/// The rows that may be totals, at about 150 bytes each.
+/// The rows that may be totals, at a few hundred bytes each.
 pub(crate) const TOTALS_MAX: usize = 1_000_000;
 
-/// Beyond this many, rows that only repeat another one or contain a word such as `Total` are not remembered.
-pub(crate) const TOTAL_HINTS_MAX: usize = 1_000;
+/// Beyond this many, the weakest sums, lines of notes, and texts with a word such as `Total` are not remembered.
+pub(crate) const TOTAL_HINTS_MAX: usize = 10_000;
 
 /// How deeply subtotals can be nested.
 pub(crate) const TOTAL_LEVELS_MAX: usize = 6;

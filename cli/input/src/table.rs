@@ -43,13 +43,14 @@ pub(crate) fn open(
     let body = |totals: &[u64]| Body::new(text(), layout.clone(), &options, totals);
     let check =
         Check { body: &body, header: &layout.header, columns, key, options: &options, progress: checked };
-    let Checked { columns, records: remaining, totals } = check.run(&mut warnings)?;
+    let Checked { columns, records: remaining, totals, skipped_rows } = check.run(&mut warnings)?;
 
     let marks = Marks::new(&columns, options.decimal, layout.delimiter);
     let mut summary = Summary {
         encoding: encoding.name(),
         delimiter: Some(layout.delimiter.into()),
         columns: Vec::new(),
+        skipped_rows,
         warnings,
     };
     let mut fields = Vec::new();

@@ -1,6 +1,7 @@
 //! Tests through the public interface.
 
 mod documents;
+mod ordinary;
 mod properties;
 mod tables;
 mod totals;
@@ -45,6 +46,7 @@ fn options(flags: &str) -> Options {
 #[derive(Debug)]
 struct Output {
     records: Vec<Record>,
+    skipped_rows: u64,
     warnings: String,
 }
 
@@ -54,7 +56,7 @@ impl Output {
         let (summary, mut reader) = opened.map_err(|error| error.to_string())?;
         let mut records = Vec::new();
         while reader.read(&mut records).unwrap() {}
-        Ok(Output { records, warnings: summary.warnings.join("\n") })
+        Ok(Output { records, skipped_rows: summary.skipped_rows, warnings: summary.warnings.join("\n") })
     }
 
     /// All values, with `'` for `"`.

@@ -8,6 +8,7 @@ use caudal_client::{ErrorKind, Reason, TransactionalProducer};
 use serde::Serialize;
 
 use super::defaults::{self, Defaults};
+use super::export::print_summary;
 use super::{Args, input};
 use crate::bench::Progress;
 use crate::clock;
@@ -38,6 +39,7 @@ pub(super) struct AtomicArgs {
 struct Document {
     records: u64,
     bytes: u64,
+    skipped_rows: u64,
     seconds: f64,
     transactional_id: String,
 }
@@ -53,6 +55,7 @@ pub(super) async fn run(
     context: &Context,
     args: &Args,
     groups: input::Receiver,
+    skipped_rows: u64,
     signals: &mut EndSignals,
 ) -> Result<(), Failure> {
     let began = clock::now();
@@ -75,9 +78,10 @@ pub(super) async fn run(
         load.abort(context, signals).await;
         return Err(nothing_produced(context, failure));
     }
-    let document = Document { seconds: clock::now().duration_since(began).as_secs_f64(), ..load.document };
+    let seconds = clock::now().duration_since(began).as_secs_f64();
+    let document = Document { skipped_rows, seconds, ..load.document };
     let (records, size) = (counted(document.records, "record"), show_size(document.bytes));
-    context.note(&format!("{records}, {size} committed in {:.2} s", document.seconds));
+    print_summary(context, &format!("{records}, {size} committed in {seconds:.2} s"), skipped_rows);
     if context.json { context.print_json(&document) } else { Ok(()) }
 }
 
@@ -105,7 +109,7 @@ impl Load {
         Ok(Load {
             producer,
             timeout,
-            document: Document { records: 0, bytes: 0, seconds: 0.0, transactional_id: id },
+            document: Document { records: 0, bytes: 0, skipped_rows: 0, seconds: 0.0, transactional_id: id },
         })
     }
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::encode::Encoder;
 use super::input::of_record;
 use crate::bench::Progress;
-use crate::context::{Context, print};
+use crate::context::{Context, print, tell};
 use crate::counted::counted;
 use crate::failure::Failure;
 use crate::format::InputError;
@@ -135,8 +135,10 @@ impl ExportArgs {
         let options = self.options();
         let (summary, mut reader) =
             check(context, move |checked| Ok(open(stdin.into(), &options, checked)?)).await?;
-        for warning in &summary.warnings {
-            context.note(&format!("warning: {warning}"));
+        if summary.skipped_rows > 0 || !context.quiet {
+            for warning in &summary.warnings {
+                tell(&format!("warning: {warning}"));
+            }
         }
         let skipped = self.skip_records.unwrap_or(0);
         if let Some(reader) = reader.take_copy().filter(|_| encoder.is_some() && !self.dry_run) {
@@ -145,6 +147,15 @@ impl ExportArgs {
             check(context, move |checked| copy.into_preview(checked)).await?;
         }
         Ok(Some(Export { summary, reader, skipped, count: 0, encoder }))
+    }
+}
+
+/// Prints the last line of a load. `-q` hides it only if no row was skipped.
+pub(super) fn print_summary(context: &Context, line: &str, skipped_rows: u64) {
+    if skipped_rows == 0 {
+        context.note(line);
+    } else {
+        tell(&format!("{line}; {} skipped", counted(skipped_rows, "row")));
     }
 }
 
@@ -176,6 +187,7 @@ pub(super) struct Export {
 struct Preview {
     dry_run: bool,
     records: u64,
+    skipped_rows: u64,
     encoding: &'static str,
     delimiter: Option<char>,
     columns: Vec<PreviewColumn>,
@@ -197,6 +209,10 @@ struct PreviewRecord {
 }
 
 impl Export {
+    pub(super) fn skipped_rows(&self) -> u64 {
+        self.summary.skipped_rows
+    }
+
     /// The next records, and either whether more may follow or the error after them.
     pub(super) fn read(&mut self) -> (Vec<Record>, Result<bool, InputError>) {
         let mut group = Vec::new();
@@ -228,11 +244,12 @@ impl Export {
                 group.into_iter().try_for_each(|record| encoder.encode(&mut of_record(record)))?;
             }
         }
-        let Summary { encoding, delimiter, columns, warnings } = self.summary;
+        let Summary { encoding, delimiter, columns, skipped_rows, warnings } = self.summary;
         let columns = columns.into_iter().map(|(name, r#type)| PreviewColumn { name, r#type }).collect();
         Ok(Preview {
             dry_run: true,
             records: self.count - self.skipped,
+            skipped_rows,
             encoding,
             delimiter,
             columns,
@@ -260,7 +277,8 @@ impl Export {
         let delimiter =
             document.delimiter.map(|delimiter| format!(", delimiter {delimiter:?}")).unwrap_or_default();
         let records = counted(document.records, "record");
-        context.note(&format!("dry run: {records} would be produced ({}{delimiter})", document.encoding));
+        let line = format!("dry run: {records} would be produced ({}{delimiter})", document.encoding);
+        print_summary(context, &line, document.skipped_rows);
         Ok(())
     }
 }

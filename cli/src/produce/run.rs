@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::defaults::Defaults;
 use super::encode::Encoder;
+use super::export::{Export, print_summary};
 use super::flight::Flight;
 use super::ledger::{FailedRange, Ledger};
 use super::resume::Resume;
@@ -38,6 +39,7 @@ enum Ended {
 struct Document<'a> {
     records: u64,
     bytes: u64,
+    skipped_rows: u64,
     partitions: usize,
     seconds: f64,
     failed_records: u64,
@@ -73,7 +75,9 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         }
     };
     match opened {
-        Some(opened) if args.atomic.atomic => atomic::run(context, &args, opened.groups, &mut signals).await,
+        Some(opened) if args.atomic.atomic => {
+            atomic::run(context, &args, opened.groups, opened.skipped_rows, &mut signals).await
+        }
         Some(opened) => stream(context, args, opened, &mut signals).await,
         None => Ok(()),
     }
@@ -85,6 +89,7 @@ struct Opened {
     groups: input::Receiver,
     /// The value of `--skip-records`, if the input is an export.
     skipped: Option<u64>,
+    skipped_rows: u64,
 }
 
 /// Connects, and checks the input. Returns `None` after a dry run.
@@ -104,14 +109,16 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
     // Encoding removes the byte order marks and line ends that the warnings are about.
     let said =
         Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
-    let (skipped, mut groups) = match args.export.open(context, encoder.clone()).await? {
+    let export = args.export.open(context, encoder.clone()).await?;
+    let skipped_rows = export.as_ref().map_or(0, Export::skipped_rows);
+    let (skipped, mut groups) = match export {
         Some(export) => (Some(export.skipped), input::read_export(export)?),
         None => (None, input::read(io::stdin(), args.format.clone(), move |warning| said.note(warning))?),
     };
     if let Some(encoder) = encoder {
         groups = input::encode(groups, encoder)?;
     }
-    Ok(Some(Opened { client, groups, skipped }))
+    Ok(Some(Opened { client, groups, skipped, skipped_rows }))
 }
 
 /// Produces records that become visible as they are acknowledged.
@@ -121,7 +128,7 @@ async fn stream(
     opened: Opened,
     signals: &mut EndSignals,
 ) -> Result<(), Failure> {
-    let Opened { client, mut groups, skipped } = opened;
+    let Opened { client, mut groups, skipped, skipped_rows } = opened;
     let producer = client
         .producer()
         .acks(args.acks)
@@ -152,7 +159,7 @@ async fn stream(
     let resume = resume.map(|skipped| flight.resume(skipped));
     let seconds = clock::now().duration_since(began).as_secs_f64();
     let waiting = flight.waiting();
-    summarize(context, &mut flight.ledger, ended, waiting, seconds, resume)
+    summarize(context, &mut flight.ledger, ended, waiting, seconds, resume, skipped_rows)
 }
 
 /// Sends all input, and waits for every acknowledgement. An export stops at its first failure, so that it can be continued.
@@ -207,6 +214,7 @@ fn summarize(
     waiting: u64,
     seconds: f64,
     resume: Option<Resume>,
+    skipped_rows: u64,
 ) -> Result<(), Failure> {
     let (records, bytes, partitions) = (ledger.records, ledger.bytes, ledger.partitions());
     let failed_records = ledger.failed_records();
@@ -216,7 +224,7 @@ fn summarize(
     }
     let size = show_size(bytes);
     let (sent, places) = (counted(records, "record"), counted(partitions as u64, "partition"));
-    context.note(&format!("{sent}, {size}, {places} acknowledged in {seconds:.2} s"));
+    print_summary(context, &format!("{sent}, {size}, {places} acknowledged in {seconds:.2} s"), skipped_rows);
     let is_drained = resume.is_some() && waiting == 0;
     if let Some(resume) = &resume {
         tell(&resume.advice());
@@ -226,6 +234,7 @@ fn summarize(
         context.print_json(&Document {
             records,
             bytes,
+            skipped_rows,
             partitions,
             seconds,
             failed_records,

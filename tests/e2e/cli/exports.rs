@@ -26,6 +26,21 @@ fn rows_are_produced_only_if_all_are_valid_and_not_in_a_dry_run() {
 }
 
 #[test]
+fn skipped_rows_are_counted_and_named_even_when_quiet() {
+    let broker = Fixture::new().topic("t -p 1").broker();
+    let report = "Orders\nitem,amount\nTea,10\nInk,25\nTotal,35\n";
+    for mode in ["", "--atomic", "--dry-run"] {
+        let produce = format!("produce t --input csv -q {mode}");
+        let ran = broker.input(report).run(produce.as_str());
+        assert!(ran.stderr.contains("skipped line 5") && ran.stderr.contains("; 2 rows skipped"), "{ran:?}");
+        let result = broker.input(report).run((produce.as_str(), "--json")).json();
+        assert_eq!([&result["records"], &result["skipped_rows"]], [2, 2]);
+        let ran = broker.input("item,item\nTea,10\n").run(produce);
+        assert!(ran.code == 0 && ran.stderr.is_empty(), "{ran:?}");
+    }
+}
+
+#[test]
 fn a_failed_export_continues_without_duplicates() {
     let broker = Fixture::new().topic("t -p 1 -c max.message.bytes=2048").broker();
     let produce = |skipped: u64, input: &str| {

@@ -58,6 +58,7 @@ pub(super) struct Body {
     layout: Arc<Layout>,
     /// The lines to skip, in order.
     totals: Vec<u64>,
+    count: u64,
     headers: Lines,
     rules: Lines,
     comments: Lines,
@@ -69,6 +70,7 @@ impl Body {
             rows: Rows::new(text, layout.delimiter, options),
             layout,
             totals: totals.to_vec(),
+            count: 0,
             headers: Lines::default(),
             rules: Lines::default(),
             comments: Lines::default(),
@@ -84,10 +86,16 @@ impl Body {
         skipped.into_iter().filter_map(|(lines, what)| lines.skipped(what))
     }
 
+    /// All rows so far, including skipped ones, but not the header.
+    pub(super) fn rows_read(&self) -> u64 {
+        self.count + self.rows.omitted() - u64::from(self.layout.has_header)
+    }
+
     /// Returns false at the end.
     pub(super) fn read(&mut self, row: &mut Row) -> Result<bool, Error> {
         let header = &self.layout.header;
         while self.rows.read(row)? {
+            self.count += 1;
             if row.line <= self.layout.header_line {
                 continue;
             }

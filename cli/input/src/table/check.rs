@@ -9,12 +9,14 @@ use super::totals::{Entry, Label, Search};
 use super::widths::Widths;
 use super::{is_null, value};
 use crate::keys::Keys;
+use crate::limits::TOTALS_MAX;
 use crate::{Error, Options, Problem, Totals};
 
 /// What is known about the rows that become records.
 pub(super) struct Checked {
     pub(super) columns: Vec<Column>,
     pub(super) records: u64,
+    pub(super) skipped_rows: u64,
     /// The lines that are skipped as totals, in order.
     pub(super) totals: Vec<u64>,
 }
@@ -36,8 +38,8 @@ struct Pass {
     /// `None` with `--ragged`.
     widths: Option<Widths>,
     records: u64,
-    /// Rows such as `Total`, which are never data unless the user says so.
-    labelled: usize,
+    /// Rows such as `Total`, which are left out in the expectation that they are totals.
+    labelled: Vec<u64>,
     /// The first invalid row, which may still turn out to be a total.
     error: Option<Error>,
 }
@@ -50,8 +52,8 @@ impl Check<'_> {
             .map(|search| search.finish(self.options.totals, warnings))
             .transpose()?
             .unwrap_or_default();
-        if totals.len() > pass.labelled {
-            // Some totals were counted as data, and have affected the types.
+        if totals != pass.labelled {
+            // Some totals were counted as data or the reverse, which has affected the types.
             drop(pass);
             pass = self.read(&totals, None)?;
         }
@@ -65,19 +67,19 @@ impl Check<'_> {
         let skipped: Lines = totals.iter().copied().collect();
         warnings.extend(skipped.skipped("a total or a footer; --totals keep overrides this"));
         warnings.extend(pass.keys.warning());
-        Ok(Checked { columns: pass.columns, records: pass.records, totals })
+        let skipped_rows = pass.body.rows_read() - pass.records;
+        Ok(Checked { columns: pass.columns, records: pass.records, skipped_rows, totals })
     }
 
     fn read(&self, totals: &[u64], mut search: Option<&mut Search>) -> Result<Pass, Error> {
         let (body, columns, keys) = ((self.body)(totals), self.columns.to_vec(), Keys::default());
         let widths = (!self.options.ragged).then(|| Widths::new(self.header));
-        let mut pass = Pass { body, columns, keys, widths, records: 0, labelled: 0, error: None };
+        let mut pass = Pass { body, columns, keys, widths, records: 0, labelled: Vec::new(), error: None };
         let (mut row, mut entry, mut discarded) = (Row::default(), Entry::default(), self.columns.to_vec());
         while pass.body.read(&mut row).map_err(|error| pass.error.take().unwrap_or(error))? {
-            let label = if search.is_some() { Label::of(&row) } else { Label::None };
-            entry.start(row.line, label);
-            if label == Label::Total {
-                pass.labelled += 1;
+            entry.start(&row, search.is_some());
+            if entry.label == Label::Total && pass.labelled.len() < TOTALS_MAX {
+                pass.labelled.push(row.line);
                 self.observe(&row, &mut discarded, &mut entry);
             } else {
                 let invalid = self.observe(&row, &mut pass.columns, &mut entry);
@@ -95,7 +97,7 @@ impl Check<'_> {
                 self.progress.store(pass.records, Ordering::Relaxed);
             }
             match &mut search {
-                Some(search) => search.read(&row, &entry)?,
+                Some(search) => search.read(&row, &mut entry),
                 None if pass.error.is_some() => break,
                 None => {}
             }

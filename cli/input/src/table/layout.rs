@@ -17,6 +17,7 @@ pub(super) struct Layout {
     pub(super) delimiter: u8,
     /// The data begins after this line.
     pub(super) header_line: u64,
+    pub(super) has_header: bool,
     /// The names as written, which may be empty or repeated.
     pub(super) header: Vec<String>,
 }
@@ -79,7 +80,7 @@ pub(super) fn detect(
         None => find_delimiter(&rows)?,
     };
     if !options.names.is_empty() {
-        return Ok(Layout { delimiter, header_line: 0, header: options.names.clone() });
+        return Ok(Layout { delimiter, header_line: 0, has_header: false, header: options.names.clone() });
     }
     let (header_line, doubt) = match options.header_line {
         Some(line) => (line, None),
@@ -114,12 +115,13 @@ pub(super) fn detect(
                  overrides this"
             ));
             let header = (1..=row.fields.len()).map(|number| format!("column_{number}")).collect();
-            return Ok(Layout { delimiter, header_line: header_line - 1, header });
+            return Ok(Layout { delimiter, header_line: header_line - 1, has_header: false, header });
         }
     }
     Ok(Layout {
         delimiter,
         header_line,
+        has_header: true,
         header: row.fields.iter().map(|name| name.trim().to_owned()).collect(),
     })
 }

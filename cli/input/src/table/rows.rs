@@ -59,11 +59,17 @@ impl Rows {
                 quotes,
                 skipped,
                 row: Vec::new(),
+                omitted: 0,
                 position: 0,
                 line: 0,
                 is_unterminated: false,
             });
         Rows(reader)
+    }
+
+    /// How many rows `--skip-lines` and `--header-line` have omitted so far.
+    pub(super) fn omitted(&self) -> u64 {
+        self.0.get_ref().omitted
     }
 
     /// Reads the next row that has a value. Returns false at the end.
@@ -107,6 +113,7 @@ struct Strict {
     quotes: Quotes,
     skipped: Vec<LineRange>,
     row: Vec<u8>,
+    omitted: u64,
     position: usize,
     line: u64,
     is_unterminated: bool,
@@ -190,6 +197,15 @@ impl Read for Strict {
             self.next_row().map_err(io::Error::other)?;
             if self.row.is_empty() {
                 break;
+            }
+            if self.is_skipped(self.line) {
+                let mut text = self
+                    .row
+                    .iter()
+                    .filter(|byte| !byte.is_ascii_whitespace() && ![self.delimiter, b'"'].contains(byte));
+                // Excel's `sep=` line is not a row.
+                let is_directive = text.clone().map(u8::to_ascii_lowercase).eq(*b"sep=");
+                self.omitted += u64::from(!is_directive && text.next().is_some());
             }
         }
         let read = (&self.row[self.position..]).read(buffer)?;

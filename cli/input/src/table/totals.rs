@@ -1,7 +1,8 @@
 //! Recognizes rows that summarize other rows, and would be counted twice in a sum.
 //!
-//! Arithmetic finds the candidates. A label, gaps or several matching columns then distinguish a total from a coincidence.
+//! Each [`Track`] proposes a consistent set of totals. They are scored once the whole file is known, and the best set wins (ADR 57).
 
+mod evidence;
 mod label;
 mod remarks;
 mod sum;
@@ -9,101 +10,96 @@ mod track;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use self::evidence::{Evidence, Rank, STRONG};
 pub(super) use self::label::Label;
 use self::remarks::Remarks;
 pub(super) use self::sum::Entry;
-use self::sum::{Evidence, Rank, Shape};
+use self::sum::{Shape, Sum};
 use self::track::Track;
 use super::body::Lines;
 use super::rows::Row;
 use crate::limits::{FOOTER_ROWS, TOTAL_HINTS_MAX, TOTALS_MAX};
 use crate::{Error, Problem, Totals};
 
-/// If more rows than one in this many are sums, even weak matches are named.
-const ROWS_PER_SUM_MAX: u64 = 10;
+/// The sums that each track treats as totals.
+const FILTERS: [fn(&Evidence) -> bool; 4] = [
+    |sum| sum.is_complete,
+    |sum| sum.is_complete && sum.is_marked(),
+    |sum| sum.is_marked() || sum.score() > STRONG / 2.0,
+    |sum| sum.score() > STRONG && (sum.label == Label::None || sum.highest_rank() == Rank::Certain),
+];
 
 pub(super) struct Search {
-    tracks: [Track; 3],
+    tracks: [Track; FILTERS.len()],
     remarks: Remarks,
-    found: Vec<(u64, Evidence)>,
-    candidates: BTreeMap<u64, Evidence>,
+    /// The rows with numbers or a label so far.
+    rows: u64,
+    /// Those that begin with a label, whether or not they are sums.
+    labelled: Vec<Evidence>,
+    /// The lines with a field such as `Totals`, their sum, and that of the other rows.
+    named_lines: Vec<u64>,
+    named: Sum,
+    unnamed: Sum,
+    last_rows: VecDeque<Evidence>,
+    /// For each text with a word for a total, how many rows have it.
+    words: BTreeMap<u64, u64>,
     /// For each bit of a [`Shape`], how many rows lack it.
     missing: Vec<u64>,
     /// The bits that any row has had.
     seen: Shape,
-    rows: u64,
-    last_rows: VecDeque<(u64, Label, Shape)>,
 }
 
 impl Search {
     pub(super) fn new(width: usize) -> Search {
         Search {
-            tracks: [Rank::Certain, Rank::Likely, Rank::Possible]
-                .map(|threshold| Track::new(threshold, width)),
+            tracks: FILTERS.map(|accepts| Track::new(accepts, width)),
             remarks: Remarks::default(),
-            found: Vec::new(),
-            candidates: BTreeMap::new(),
+            rows: 0,
+            labelled: Vec::new(),
+            named_lines: Vec::new(),
+            named: Sum::new(0, width),
+            unnamed: Sum::new(0, width),
+            last_rows: VecDeque::new(),
+            words: BTreeMap::new(),
             missing: vec![0; Shape::BITS as usize],
             seen: 0,
-            rows: 0,
-            last_rows: VecDeque::new(),
         }
     }
 
-    pub(super) fn read(&mut self, row: &Row, entry: &Entry) -> Result<(), Error> {
+    pub(super) fn read(&mut self, row: &Row, entry: &mut Entry) {
         self.remarks.read(row, entry);
-        if entry.label != Label::None {
-            self.found
-                .push((entry.line, Evidence { label: entry.label, end: entry.line, ..Evidence::default() }));
+        if entry.amounts.is_empty() && entry.label < Label::Field {
+            return;
         }
-        if entry.amounts.is_empty() {
-            return self.record_found();
-        }
+        let gaps = self.seen & !entry.shape;
         bits(entry.shape & !self.seen).for_each(|bit| self.missing[bit] = self.rows);
-        bits(self.seen & !entry.shape).for_each(|bit| self.missing[bit] += 1);
-        (self.seen, self.rows) = (self.seen | entry.shape, self.rows + 1);
-        if self.last_rows.len() > FOOTER_ROWS {
+        bits(gaps).for_each(|bit| self.missing[bit] += 1);
+        self.seen |= entry.shape;
+        self.rows += 1;
+        entry.row = self.rows;
+
+        if entry.label != Label::None
+            && (self.words.len() < TOTAL_HINTS_MAX || self.words.contains_key(&entry.word))
+        {
+            *self.words.entry(entry.word).or_default() += 1;
+        }
+        let is_labelled = entry.label == Label::Total || (entry.label == Label::Phrase && gaps != 0);
+        if is_labelled && self.labelled.len() < TOTALS_MAX {
+            self.labelled.push(Evidence::new(entry, gaps));
+        }
+        if entry.label >= Label::Field && self.named_lines.len() < TOTALS_MAX {
+            self.named_lines.push(entry.line);
+            self.named.add(entry);
+        } else {
+            self.unnamed.add(entry);
+        }
+        if self.last_rows.len() == FOOTER_ROWS {
             self.last_rows.pop_front();
         }
-        self.last_rows.push_back((entry.line, entry.label, entry.shape));
-
-        let [cautious, others @ ..] = &mut self.tracks;
-        cautious.read(row, entry, &mut self.found);
-        let is_proof = |(line, evidence): &&(u64, Evidence)| {
-            let is_strong = *line == entry.line && evidence.is_several && evidence.rows > 2;
-            evidence.is_complete && (is_strong || evidence.rank() == Rank::Certain)
-        };
-        let proof = self.found.iter().rfind(is_proof).map(|(_, evidence)| *evidence);
-        others.iter_mut().for_each(|track| track.read(row, entry, &mut self.found));
-        self.record_found()?;
-        if let Some(Evidence { since, end, .. }) = proof {
-            // The addends of an exact total are data.
-            let is_addend =
-                |evidence: &Evidence| evidence.rank() < Rank::Certain && evidence.label != Label::Total;
-            self.candidates.extract_if(since + 1..=end, |_, evidence| is_addend(evidence)).for_each(drop);
+        self.last_rows.push_back(Evidence::new(entry, gaps));
+        for track in &mut self.tracks {
+            track.read(entry);
         }
-        Ok(())
-    }
-
-    fn record_found(&mut self) -> Result<(), Error> {
-        let strength =
-            |evidence: &Evidence| (evidence.rank(), evidence.rows.min(2), evidence.is_direct, evidence.end);
-        while let Some((line, evidence)) = self.found.pop() {
-            let is_hint = evidence.rank() == Rank::Possible;
-            if self.candidates.len()
-                >= if is_hint && evidence.rows < 2 { TOTAL_HINTS_MAX } else { TOTALS_MAX }
-            {
-                if is_hint {
-                    continue;
-                }
-                return Err(Problem::TooManyTotals.at(line));
-            }
-            let known = self.candidates.entry(line).or_insert(evidence);
-            if strength(&evidence) > strength(known) {
-                *known = evidence;
-            }
-        }
-        Ok(())
     }
 
     /// Returns the lines to skip, in order.
@@ -112,9 +108,13 @@ impl Search {
         action: Option<Totals>,
         warnings: &mut Vec<String>,
     ) -> Result<Vec<u64>, Error> {
-        self.forget_common_gaps();
-        let mut ranks = self.ranks();
-        self.rank_footer(&mut ranks);
+        let proposals = self.tracks.each_mut().map(|track| std::mem::take(&mut track.totals));
+        let is_full = proposals.iter().chain([&self.labelled]).any(|rows| rows.len() == TOTALS_MAX);
+        let judged = proposals.into_iter().map(|sums| self.judge(sums));
+        let (_, mut ranks) = judged.max_by_key(|(score, ranks)| (*score, ranks.len())).unwrap_or_default();
+        if is_full && let Some((line, _)) = ranks.iter().rfind(|(_, rank)| **rank > Rank::Possible) {
+            return Err(Problem::TooManyTotals.at(*line));
+        }
         ranks.extend(self.remarks.ranks());
         let lines = |wanted: fn(Rank) -> bool| {
             ranks.iter().filter(move |(_, rank)| wanted(**rank)).map(|(line, _)| *line)
@@ -126,52 +126,88 @@ impl Search {
         let kept: Lines = lines(|rank| rank == Rank::Possible).collect();
         if !kept.is_empty() {
             warnings.push(format!(
-                "kept {kept}: possibly a total of other rows; if so, omit it with --skip-lines, and otherwise pass --totals keep"
+                "kept {kept}: possibly a total or a footer; if so, omit it with --skip-lines, and otherwise pass --totals keep"
             ));
         }
         Ok(lines(|rank| rank > Rank::Possible).collect())
     }
 
-    /// A gap means nothing in a column that is often empty.
-    fn forget_common_gaps(&mut self) {
+    /// Returns the score of one track's proposal, and the rank of each line.
+    fn judge(&self, mut sums: Vec<Evidence>) -> (i64, BTreeMap<u64, Rank>) {
+        // A few rows after the last total may be derived from it, such as a gross amount or an average.
+        let closing = sums
+            .last()
+            .filter(|sum| sum.row == sum.last && self.rows - sum.row <= FOOTER_ROWS as u64)
+            .copied();
+        let footer: Vec<_> =
+            self.last_rows.iter().filter(|row| closing.is_some_and(|sum| row.row > sum.row)).collect();
+        let is_derived = |row: &&Evidence| {
+            row.label >= Label::Phrase || closing.is_some_and(|sum| sum.gaps & row.gaps != 0)
+        };
+        let has_footer =
+            closing.is_some_and(|sum| sum.label >= Label::Phrase) && footer.last().is_some_and(is_derived);
+        let excused = if has_footer { &footer[..] } else { &[] };
+
+        let rare = self.rare_gaps(sums.iter().chain(&self.labelled).chain(excused.iter().copied()));
+        self.forget_ordinary_marks(&mut sums, rare);
+        let (score, mut ranks) = evidence::rank(&mut sums, self.rows - excused.len() as u64);
+        let is_total = |sum: &Evidence| ranks.get(&sum.line) > Some(&Rank::Possible);
+
+        // The remaining rows match no range of rows, so they are never skipped without `--totals skip`.
+        let mut others = Vec::new();
+        if closing.as_ref().is_some_and(is_total) {
+            let is_likely = footer.iter().all(is_derived);
+            others.extend(footer.iter().map(|row| (row.line, is_likely)));
+        }
+        // `Total` is also a company. It is a label in a file that begins or ends with it, or has exact totals.
+        let is_outer = |row: &Evidence| row.row == 1 || row.row == self.rows;
+        let is_report = sums.iter().any(is_total)
+            || self.labelled.iter().any(|row| row.label == Label::Total && is_outer(row));
+        for row in &self.labelled {
+            let has_gap = row.gaps & rare != 0;
+            if row.label == Label::Total {
+                others.push((row.line, is_report || has_gap));
+            } else if has_gap {
+                others.push((row.line, is_report || (is_outer(row) && row.is_nameless)));
+            }
+        }
+        let last = self
+            .last_rows
+            .back()
+            .filter(|row| row.label >= Label::Phrase && self.words.get(&row.word) == Some(&1));
+        others.extend(last.map(|row| (row.line, false)));
+        // Sorting moves totals into their groups, but together they still equal the other rows.
+        if self.named.summarizes(&self.unnamed) {
+            others.extend(self.named_lines.iter().map(|line| (*line, true)));
+        }
+        for (line, is_likely) in others {
+            let rank = if is_likely { Rank::Likely } else { Rank::Possible };
+            ranks.entry(line).and_modify(|known| *known = rank.max(*known)).or_insert(rank);
+        }
+        (score, ranks)
+    }
+
+    /// The gaps that occur mostly in the given rows.
+    fn rare_gaps<'a>(&self, rows: impl Iterator<Item = &'a Evidence>) -> Shape {
+        let rows: BTreeMap<u64, Shape> = rows.map(|row| (row.row, row.gaps)).collect();
         let mut explained = vec![0; self.missing.len()];
-        self.candidates.values().flat_map(|evidence| bits(evidence.gaps)).for_each(|bit| explained[bit] += 1);
-        let rare = bits(self.seen).filter(|bit| self.missing[*bit] < 2 * explained[*bit]);
-        let rare: Shape = rare.map(|bit| 1 << bit).sum();
-        self.candidates.values_mut().for_each(|evidence| evidence.gaps &= rare);
+        for bit in rows.into_values().flat_map(bits) {
+            explained[bit] += 1;
+        }
+        bits(self.seen).filter(|bit| self.missing[*bit] < 2 * explained[*bit]).map(|bit| 1 << bit).sum()
     }
 
-    fn ranks(&self) -> BTreeMap<u64, Rank> {
-        let last_line = self.tracks.iter().map(|track| track.last_line).min().unwrap_or(0);
-        let is_convincing = |evidence: &Evidence| {
-            evidence.rows > 1 && (evidence.is_direct || evidence.is_marked() || evidence.end >= last_line)
-        };
-        let best =
-            self.candidates.values().filter(|evidence| is_convincing(evidence)).map(Evidence::rank).max();
-        let sums = self.candidates.values().filter(|evidence| evidence.rows > 1).count() as u64;
-        let best = best.or((sums > 2 && sums * ROWS_PER_SUM_MAX >= self.rows).then_some(Rank::Possible));
-        let rank = |evidence: &Evidence| match evidence.label {
-            _ if is_convincing(evidence) => Some(evidence.rank()),
-            Label::Total => Some(evidence.rank().min(best.unwrap_or(Rank::Likely)).max(Rank::Likely)),
-            Label::Word if evidence.rows > 0 => Some(evidence.rank().min(best.unwrap_or(Rank::Possible))),
-            Label::None if evidence.rows == 1 && best <= Some(Rank::Possible) => None,
-            // The subtotal of a single row, for example, counts only in a file that has others.
-            _ => best.map(|best| evidence.rank().min(best)),
-        };
-        self.candidates.iter().filter_map(|(line, evidence)| Some((*line, rank(evidence)?))).collect()
-    }
-
-    /// A few rows after the last total may be derived from it, such as a gross amount or an average.
-    fn rank_footer(&self, ranks: &mut BTreeMap<u64, Rank>) {
-        let is_closing =
-            |line: &u64| ranks.get(line) > Some(&Rank::Possible) && self.candidates[line].end < *line;
-        let Some(total) = self.last_rows.iter().rposition(|(line, ..)| is_closing(line)) else { return };
-        let (gaps, footer) =
-            (self.candidates[&self.last_rows[total].0].gaps, self.last_rows.range(total + 1..));
-        let is_marked = footer.clone().all(|(_, label, shape)| *label != Label::None || gaps & !shape != 0);
-        let rank = if is_marked { Rank::Likely } else { Rank::Possible };
-        for (line, ..) in footer {
-            ranks.entry(*line).and_modify(|known| *known = rank.max(*known)).or_insert(rank);
+    /// A word or a gap means nothing if as many ordinary rows have it too.
+    fn forget_ordinary_marks(&self, sums: &mut [Evidence], rare: Shape) {
+        let mut explained = BTreeMap::<u64, u64>::new();
+        for sum in sums.iter() {
+            *explained.entry(sum.word).or_default() += 1;
+        }
+        for sum in sums {
+            sum.gaps &= rare;
+            if sum.label != Label::Total && self.words.get(&sum.word) >= Some(&(2 * explained[&sum.word])) {
+                sum.label = Label::None;
+            }
         }
     }
 }

@@ -7,6 +7,20 @@ use crate::limits::{CHUNK_BYTES, COLUMNS_MAX, RECORD_BYTES_MAX};
 use crate::{Error, open_csv};
 
 #[test]
+fn every_skipped_row_is_counted() {
+    for (text, flags, skipped) in [
+        ("sep=;\na;b\nx;1\n\n;\n", "", 0),
+        ("Orders\na,b\n-,-\nx,1\na,b\n# page 2\ny,4\nTotal,5\n", "", 5),
+        ("a,b,c\nx,1,2\ny,4,5\nTotales,5,7\nSource: the till\n", "", 2),
+        ("Orders\r\n\r\na,b\r\n\"x\r\ny\",1\r\n,\r\nz,2\r\n", "--header-line 3 --skip-lines 4-6", 2),
+        ("x,1\ny,4\nTotal,5\n", "--names a,b", 1),
+        ("2026-03-01,1.5\n2026-03-02,2.5\n", "", 0),
+    ] {
+        assert_eq!(csv(text, flags).expect(text).skipped_rows, skipped, "{text}");
+    }
+}
+
+#[test]
 fn layouts_need_no_flags_and_skipped_lines_are_named() {
     for (input, warning) in [
         ("name,sum\nA,1.5\nB,2", ""),
@@ -290,7 +304,6 @@ fn a_file_that_is_truncated_after_the_check_is_an_error() {
 #[test]
 fn a_row_of_data_is_not_taken_for_a_note_or_a_header_and_does_not_shift() {
     for (text, line) in [
-        ("title,author,year\nDune,Herbert,1965\nEmma,Austen,1815\nThe Lord of the Rings,,\n", "line 4"),
         ("title,author,year\nDune,Herbert,1965\nEmma,Austen,1815\nThe Lord of the Rings,", "line 4"),
         ("id,quantity,price\n1,2,9.50\n2,3,4.25\n3,7.50\n", "line 4"),
         ("name,city,zip,note\nAnn,Paris,n/a\nBob,Rome,00100\n", "line 1"),

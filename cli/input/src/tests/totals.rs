@@ -1,4 +1,4 @@
-//! Reports with totals, and reports that only seem to have them.
+//! Reports with totals.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn lines(output: &Output) -> Vec<u64> {
 }
 
 /// `|` stands for a line end.
-fn table(rows: &str) -> String {
+pub(super) fn table(rows: &str) -> String {
     rows.replace('|', "\n") + "\n"
 }
 
@@ -40,6 +40,8 @@ fn a_sum_with_two_signs_is_skipped_and_named() {
             &[3, 4, 6, 7],
             "lines 2, 5, 8, 9",
         ),
+        ("a,b|x,10|y,15|Total Wine,25|Total,50", &[2, 3, 4], "line 5"),
+        ("a,b,c|All total,,14|A total,,4|x,p,4|B total,,10|y,p,10", &[4, 6], "lines 2, 3, 5"),
         ("a,b|Total,30|x,10|y,20", &[3, 4], "line 2"),
         ("a,b|x,33.33|y,33.33|z,33.33|Total,100.00", &[2, 3, 4], "line 5"),
         ("id,b|17,10|25,20|Σύνολο,30", &[2, 3], "line 4"),
@@ -58,8 +60,14 @@ fn a_sum_with_two_signs_is_skipped_and_named() {
 fn a_sum_with_one_sign_stops_until_the_user_decides() {
     for (rows, data, line) in [
         ("a;b|x;10,00|y;15,00|Total HT;25,00|Total TTC;30,00", &[2, 3][..], 4),
+        ("a,b,c|x,120,40%|y,70,30%|z,25,55%|Total,180,38%", &[2, 3, 4], 5),
+        (
+            "y,a,b,c|2026,Ohio,70113,911.37|2026,Texas,81250,704.22|2026,Totals,246375,2428.72|2026,Utah,45001,400.10|2026,Vermont,50011,413.03",
+            &[2, 3, 5, 6],
+            4,
+        ),
         ("a,b|x,10|y,20|Yhteensä,30", &[2, 3], 4),
-        ("a,b,c|x,1,10|y,4,15|Guztira,5,25", &[2, 3], 4),
+        ("a,b,c|x,11,104.81|y,4,715.72|Guztira,15,820.53", &[2, 3], 4),
         ("a,b,c|2026,Male,15|2026,Female,16|2026,Total,31", &[2, 3], 4),
         ("a,b,c|N,,30|N,x,10|N,y,20|S,,5|S,z,5|W,,13|W,v,6|W,w,7|Total,,48", &[3, 4, 6, 8, 9], 2),
     ] {
@@ -69,28 +77,6 @@ fn a_sum_with_one_sign_stops_until_the_user_decides() {
             "{error}"
         );
         assert_eq!(lines(&csv(table(rows), "--totals skip").expect(rows)), data, "{rows}");
-    }
-}
-
-#[test]
-fn a_coincidence_is_kept() {
-    for (rows, warning) in [
-        ("a,b|x,10|y,20|z,30", "kept line 4:"),
-        ("a,b|x,10|y,20|z,30|w,45", "kept line 4:"),
-        ("a,b|x,30|y,10|z,20", "kept line 2:"),
-        ("a,qty,cost|x,1,4.50|y,1,4.50|z,2,9.00", "kept line 4:"),
-        ("a,note,b|x,p,10|y,q,20|z,,30|v,,7|w,r,8", "kept line 4:"),
-        ("id,b|1,10|2,17|3,12", ""),
-        ("a,b|x,30|y,10|z,20|w,45", ""),
-        ("a,b|x,5|y,-5|z,0", ""),
-        ("a,b,c|x,Dallas,7|Total Wine,Austin,10.50", ""),
-    ] {
-        for flags in ["", "--totals skip"] {
-            let output = csv(table(rows), flags).expect(rows);
-            assert_eq!(output.records.len(), rows.matches('|').count(), "{rows}");
-            assert!(output.warnings.starts_with(warning), "{rows}: {}", output.warnings);
-            assert_eq!(output.warnings.is_empty(), warning.is_empty(), "{rows}: {}", output.warnings);
-        }
     }
 }
 
@@ -166,7 +152,8 @@ impl Report {
     }
 }
 
-fn reports(cents: impl Strategy<Value = i64>, places: &'static [Place]) -> impl Strategy<Value = Report> {
+fn reports() -> impl Strategy<Value = Report> {
+    const PLACES: &[Place] = &[Place::Nowhere, Place::Above, Place::Below];
     const LABELS: &[&str] = &[
         "Total",
         "Total {}",
@@ -180,8 +167,8 @@ fn reports(cents: impl Strategy<Value = i64>, places: &'static [Place]) -> impl 
         "",
         "--",
     ];
-    let groups = vec(vec((1..40i64, cents), 2..7), 1..5);
-    (groups, select(places), select(places), select(LABELS), any::<[bool; 3]>()).prop_map(
+    let groups = vec(vec((1..40i64, -20_000..900_000i64), 2..7), 1..5);
+    (groups, select(PLACES), select(PLACES), select(LABELS), any::<[bool; 3]>()).prop_map(
         |(groups, subtotals, total, label, [has_quantity, has_customer, is_german])| Report {
             groups,
             subtotals,
@@ -204,9 +191,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_total_of_a_report_is_skipped_or_named(
-        report in reports(-20_000..900_000i64, &[Place::Nowhere, Place::Above, Place::Below]),
-    ) {
+    fn every_total_of_a_report_is_skipped_or_named(report in reports()) {
         let (text, totals) = report.write();
         let output = csv(&text, "").or_else(|error| {
             assert!(error.contains("--totals skip") && named(&error, "input line").is_subset(&totals), "{text}{error}");
@@ -220,17 +205,5 @@ proptest! {
             let expected: i64 = report.groups.concat().iter().map(|item| item.1).sum();
             prop_assert_eq!((amounts.sum::<f64>() * 100.0).round() as i64, expected, "{}{}", text, output.warnings);
         }
-    }
-
-    /// Round amounts often are the sum of their neighbours.
-    #[test]
-    fn a_report_without_totals_loses_no_row(report in reports((1..9i64).prop_map(|step| step * 500), &[Place::Nowhere])) {
-        let (text, _) = report.write();
-        let text = text.replace("Total Wine", "Wine");
-        let output = csv(&text, "").or_else(|error| {
-            assert!(report.has_quantity && error.contains("--totals keep"), "{text}{error}");
-            csv(&text, "--totals keep")
-        });
-        prop_assert_eq!(output.unwrap().records.len(), report.groups.concat().len(), "{}", text);
     }
 }

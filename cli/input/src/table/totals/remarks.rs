@@ -1,24 +1,37 @@
 //! Notes below a table, such as `Generated on 1 March`.
 
+use super::evidence::Rank;
 use super::label::Label;
-use super::sum::{Entry, FILLED, Rank, Shape};
+use super::sum::{Entry, FILLED, Shape};
 use crate::limits::TOTAL_HINTS_MAX;
 use crate::table::rows::Row;
 
-/// Fewer words may be the name in a row whose other fields are empty.
+/// Fewer words do not read like a note.
 const SENTENCE_WORDS_MIN: usize = 5;
+
+/// These begin a note, but hardly a name or a title.
+const OPENINGS: &[&str] = &[
+    "Source:",
+    "Sources:",
+    "Quelle:",
+    "Fuente:",
+    "Note:",
+    "Notes:",
+    "Generated",
+    "Exported",
+    "Report generated",
+    "©",
+];
 
 #[derive(Default)]
 pub(super) struct Remarks {
     /// What all rows of data have.
     usual: Option<Shape>,
-    /// The rows with a single text since the last row of data, and whether each reads like a note.
-    lines: Vec<(u64, bool)>,
-    may_be_truncated: bool,
-    /// The line on which a row would continue the data.
+    /// The rows with a single text since the last row of data.
+    lines: Vec<(u64, Option<Rank>)>,
+    /// The line after the last row of data, and the distance of that row from the one before it.
     next_line: u64,
-    /// Whether the first of `lines` looks like a row of the table: it follows the data at once, and has several fields.
-    may_be_data: bool,
+    spacing: u64,
 }
 
 impl Remarks {
@@ -30,14 +43,21 @@ impl Remarks {
             let text = row.values().next().unwrap_or_default();
             let is_prose =
                 text.split(' ').count() >= SENTENCE_WORDS_MIN || text.contains(": ") || text.ends_with(':');
-            if self.lines.is_empty() {
-                self.may_be_data = entry.line == self.next_line && row.fields.len() > 1;
-            }
-            self.lines.push((entry.line, is_prose));
-            self.may_be_truncated = row.is_unterminated && row.fields.len() == 1;
+            let has_opening = OPENINGS.iter().any(|opening| text.starts_with(opening));
+            let is_apart = entry.line > self.next_line + self.spacing + self.lines.len() as u64;
+            let replaces_number = gaps & (entry.shape << 1) & !FILLED != 0;
+            let may_be_data = if row.fields.len() == 1 { row.is_unterminated } else { !is_apart };
+            let rank = match (has_opening || is_apart || replaces_number, is_prose) {
+                (true, true) if !may_be_data => Some(Rank::Certain),
+                (true, _) => Some(Rank::Likely),
+                (false, _) => is_prose.then_some(Rank::Possible),
+            };
+            // A note continues to the end of the file.
+            self.lines.push((entry.line, rank.max(self.lines.last().and_then(|(_, rank)| *rank))));
         } else {
             self.lines.clear();
-            if entry.label == Label::None {
+            if entry.label < Label::Phrase {
+                self.spacing = self.usual.map_or(0, |_| entry.line.saturating_sub(self.next_line));
                 self.usual = Some(self.usual.unwrap_or(Shape::MAX) & entry.shape);
                 self.next_line = entry.line + 1 + row.fields.as_slice().matches('\n').count() as u64;
             }
@@ -45,12 +65,6 @@ impl Remarks {
     }
 
     pub(super) fn ranks(&self) -> impl Iterator<Item = (u64, Rank)> {
-        let (start, rank) = match self.lines.iter().position(|(_, is_prose)| *is_prose) {
-            Some(start) if !self.may_be_truncated && !self.may_be_data => (start, Rank::Certain),
-            Some(start) => (start, Rank::Likely),
-            None if self.lines.len() == 1 => (0, Rank::Likely),
-            None => (self.lines.len(), Rank::Possible),
-        };
-        self.lines[start..].iter().map(move |(line, _)| (*line, rank))
+        self.lines.iter().filter_map(|(line, rank)| Some((*line, (*rank)?)))
     }
 }

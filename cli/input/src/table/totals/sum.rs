@@ -1,6 +1,8 @@
 //! The sums of a range of rows, and the evidence that another row is their total.
 
+use super::evidence::{Evidence, STRONG};
 use super::label::Label;
+use crate::table::rows::Row;
 
 /// The relative error of adding doubles.
 const PRECISION: f64 = 1e-9;
@@ -11,11 +13,11 @@ const ROUNDING: f64 = 0.005;
 /// Rounding explains no larger part of a total.
 const ROUNDING_SHARE_MAX: f64 = 1e-3;
 
-/// Smaller integers often are the sum of their neighbours by chance.
-const SIGNIFICANT_MIN: f64 = 10.0;
+/// The score of each addend from the third to the sixth: an ordinary row is rarely as large as many others together.
+const ADDEND_SCORE: f64 = 2.0;
 
-/// A smaller integer is weak evidence if the other columns do not match.
-const PRECISE_MIN: f64 = 100.0;
+/// What a row loses for having an id of its own.
+const ID_PENALTY: f64 = 6.0;
 
 /// Two bits for each of the first 64 columns: whether the field has a value, and whether that is a number or begins with a digit.
 pub(super) type Shape = u128;
@@ -27,15 +29,30 @@ pub(super) const FILLED: Shape = Shape::MAX / 3;
 #[derive(Clone, Default)]
 pub(in crate::table) struct Entry {
     pub(super) line: u64,
-    pub(super) label: Label,
+    /// Its position among the rows with numbers, from 1.
+    pub(super) row: u64,
+    pub(in crate::table) label: Label,
+    /// A hash of the field with the label.
+    pub(super) word: u64,
+    /// The number at the end of the first field, as in `R17`.
+    id: Option<u64>,
+    pub(super) has_text: bool,
     pub(super) shape: Shape,
     /// A column and its value with each decimal mark, which is only known at the end.
     pub(super) amounts: Vec<(usize, [f64; 2])>,
 }
 
 impl Entry {
-    pub(in crate::table) fn start(&mut self, line: u64, label: Label) {
-        (self.line, self.label, self.shape) = (line, label, 0);
+    pub(in crate::table) fn start(&mut self, row: &Row, finds_label: bool) {
+        self.line = row.line;
+        (self.label, self.word) = if finds_label { Label::of(row) } else { (Label::None, 0) };
+        self.id = row
+            .trimmed(0)
+            .rsplit(|letter: char| !letter.is_ascii_digit())
+            .next()
+            .and_then(|id| id.parse().ok());
+        self.has_text = false;
+        self.shape = 0;
         self.amounts.clear();
     }
 
@@ -44,54 +61,8 @@ impl Entry {
         let is_numeric = amount.is_some() || text.starts_with(|first: char| first.is_ascii_digit());
         let bits: Shape = if is_numeric { 0b11 } else { 0b01 };
         self.shape |= bits.checked_shl(2 * column as u32).unwrap_or(0);
+        self.has_text |= amount.is_none() || column == 0;
         self.amounts.extend(amount.map(|amount| (column, amount)));
-    }
-}
-
-/// What becomes of a row that may be a total.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    /// It is kept, with a warning.
-    Possible,
-    /// The user decides.
-    Likely,
-    /// It is skipped, with a warning.
-    Certain,
-}
-
-/// Why a row may be a total.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Evidence {
-    /// How many rows it is the sum of; 0 if only its label or its place is suspect.
-    pub(super) rows: u64,
-    /// The line before those rows, and the last of them.
-    pub(super) since: u64,
-    pub(super) end: u64,
-    /// Whether they are all rows since the header or the previous total. Other ranges match by chance more often.
-    pub(super) is_direct: bool,
-    pub(super) label: Label,
-    /// What all of those rows have, and this one lacks.
-    pub(super) gaps: Shape,
-    /// Whether several columns match independently.
-    pub(super) is_several: bool,
-    /// Whether all of its numbers match.
-    pub(super) is_complete: bool,
-}
-
-impl Evidence {
-    pub(super) fn is_marked(&self) -> bool {
-        self.label != Label::None || self.gaps != 0
-    }
-
-    pub(super) fn rank(&self) -> Rank {
-        match (self.label, self.gaps != 0, self.is_several) {
-            (Label::Total, ..) if self.rows == 0 => Rank::Likely,
-            _ if self.rows == 0 => Rank::Possible,
-            (Label::Total, ..) | (Label::Word, true, _) | (Label::Word, _, true) => Rank::Certain,
-            (Label::None, true, true) if self.rows > 2 => Rank::Certain,
-            (Label::None, false, false) => Rank::Possible,
-            _ => Rank::Likely,
-        }
     }
 }
 
@@ -100,32 +71,48 @@ struct Column {
     sums: [f64; 2],
     /// The last value other than zero.
     last: [f64; 2],
+    /// How many values are not zero.
+    addends: u64,
 }
 
-/// The rows after a line, without their totals.
+/// The rows after the row `since`, without their totals.
 #[derive(Clone)]
 pub(super) struct Sum {
     pub(super) since: u64,
     rows: u64,
     end: u64,
+    last_line: u64,
+    last_id: Option<u64>,
     shape: Shape,
     columns: Vec<Column>,
 }
 
 impl Sum {
     pub(super) fn new(since: u64, width: usize) -> Sum {
-        Sum { since, rows: 0, end: since, shape: Shape::MAX, columns: vec![Column::default(); width] }
+        Sum {
+            since,
+            rows: 0,
+            end: since,
+            last_line: 0,
+            last_id: None,
+            shape: Shape::MAX,
+            columns: vec![Column::default(); width],
+        }
     }
 
     #[inline]
     pub(super) fn add(&mut self, entry: &Entry) {
-        (self.rows, self.end) = (self.rows + 1, entry.line);
+        self.rows += 1;
+        self.end = entry.row;
+        self.last_line = entry.line;
+        self.last_id = entry.id;
         self.shape &= entry.shape;
         for (index, [point, comma]) in &entry.amounts {
-            let Column { sums, last } = &mut self.columns[*index];
+            let Column { sums, last, addends } = &mut self.columns[*index];
             *sums = [sums[0] + point, sums[1] + comma];
             if *point != 0.0 && *comma != 0.0 {
                 *last = [*point, *comma];
+                *addends += 1;
             }
         }
     }
@@ -149,17 +136,12 @@ impl Sum {
             .any(|(index, values)| (0..2).any(|mark| is_open(values[mark], self.columns[*index].sums[mark])))
     }
 
-    /// The columns in which the row has the nonzero sum, with that sum and its last addend.
-    fn matches(&self, total: &Entry, is_rounded: bool) -> impl Iterator<Item = (usize, f64, f64)> {
-        let rounding = if is_rounded { ROUNDING * (self.rows + 1) as f64 } else { 0.0 };
-        total.amounts.iter().filter_map(move |(index, values)| {
-            let Column { sums, last } = &self.columns[*index];
-            let mark = (0..2).find(|mark| {
-                let (difference, size) = ((values[*mark] - sums[*mark]).abs(), values[*mark].abs());
-                difference < size * ROUNDING_SHARE_MAX && difference < size * PRECISION + rounding
-            })?;
-            Some((*index, sums[mark], last[mark]))
-        })
+    /// Whether these rows have the same sums as many more `others`, in several columns and beyond chance.
+    pub(super) fn summarizes(&self, others: &Sum) -> bool {
+        let amounts = self.columns.iter().map(|column| column.sums).enumerate().collect();
+        let evidence = others.compare(&Entry { amounts, shape: Shape::MAX, ..Entry::default() });
+        others.rows >= 2 * self.rows
+            && evidence.is_some_and(|sum| sum.columns > 1 && sum.arithmetic > 2.0 * STRONG)
     }
 
     /// A quick test that almost every row fails, and every total passes.
@@ -172,60 +154,72 @@ impl Sum {
         })
     }
 
-    /// How many numbers of the row could be sums. Zero is none, nor is a constant such as the year.
-    fn amounts(&self, total: &Entry) -> usize {
-        let is_constant = |index: usize, value: f64| {
-            let Column { sums, last } = &self.columns[index];
-            self.rows > 1 && value == last[0] && sums[0] == value * self.rows as f64
-        };
-        total
-            .amounts
-            .iter()
-            .filter(|(index, values)| !values.contains(&0.0) && !is_constant(*index, values[0]))
-            .count()
-    }
-
-    /// `has_word` says whether any field of the row has a label, which is slow to find out.
-    pub(super) fn compare(&self, total: &Entry, has_word: impl FnOnce() -> bool) -> Option<Evidence> {
-        self.matches(total, true).next()?;
-        let label = if total.label == Label::None && has_word() { Label::Word } else { total.label };
-        let (has_label, gaps) = (label != Label::None, self.shape & !total.shape);
-        let (mut equal, mut sums, mut is_significant, mut is_precise) = (0, 0, false, false);
-        let (mut first_share, mut is_independent) = (None, false);
-        for (index, sum, last) in self.matches(total, has_label || gaps != 0) {
+    /// The evidence that the row is the total of these rows, if any of its numbers is their sum.
+    pub(super) fn compare(&self, total: &Entry) -> Option<Evidence> {
+        let mut evidence = Evidence::new(total, self.shape & !total.shape);
+        evidence.first = total.row.min(self.since + 1);
+        evidence.last = total.row.max(self.end);
+        evidence.addend_line = self.last_line;
+        let rounding =
+            if evidence.is_marked() && self.rows > 1 { ROUNDING * (self.rows + 1) as f64 } else { 0.0 };
+        let mut has_id = total.id.zip(self.last_id).is_some_and(|(own, other)| own != other);
+        let mut equal = 0;
+        let mut unequal = 0;
+        let mut most_addends = 0;
+        let mut shares = vec![1.0];
+        for (index, values) in &total.amounts {
+            let Column { sums, last, addends } = &self.columns[*index];
+            let mark = (0..2).find(|mark| {
+                let size = values[*mark].abs();
+                (values[*mark] - sums[*mark]).abs()
+                    < (size * PRECISION + rounding).min(size * ROUNDING_SHARE_MAX)
+            });
+            let is_row_number = *index == 0 && values[0] == last[0] + 1.0;
+            let Some(mark) = mark.filter(|_| !is_row_number) else {
+                // Neither zero nor a constant, such as the year, contradicts a total.
+                let is_constant = values[0] == last[0] && sums[0] == last[0] * self.rows as f64;
+                unequal += u32::from(*index > 0 && !values.contains(&0.0) && !is_constant);
+                continue;
+            };
             equal += 1;
-            let is_copy = (last / sum - 1.0).abs() < PRECISION;
-            let is_serial = (sum, last) == (3.0, 2.0) && (index == 0 || gaps == 0);
-            if has_label || !(is_copy || is_serial) {
-                sums += 1;
-                is_significant |= sum.abs() >= SIGNIFICANT_MIN || sum.fract() != 0.0;
-                is_precise |= sum.abs() >= PRECISE_MIN || sum.fract() != 0.0;
-                // A quantity and its cost at a fixed price match together.
-                is_independent |= (*first_share.get_or_insert(last / sum) - last / sum).abs() > PRECISION;
+            evidence.value = values[mark];
+            has_id &= *index > 0;
+            // A copy of one value proves nothing, and a quantity and its cost at a fixed price count once.
+            let share = last[mark] / sums[mark];
+            if shares.iter().all(|other| (share - other).abs() > PRECISION) {
+                shares.push(share);
+                evidence.columns += 1;
+                evidence.arithmetic += precision(values[mark], sums[mark], last[mark]);
+                most_addends = most_addends.max(self.rows.min(*addends));
             }
         }
-        let amounts = self.amounts(total);
-        let has_text = total.shape & !(total.shape >> 1) & FILLED != 0;
-        let is_total = match self.rows {
-            _ if has_label => sums > 0,
-            1 => equal == amounts && (gaps != 0 || amounts > 1),
-            _ => sums == amounts || (is_significant && (gaps != 0 || (has_text && sums * 3 >= amounts))),
-        };
-        let is_several =
-            sums > 1 && sums * 2 >= amounts && is_significant && (is_independent || self.rows == 1);
-        let (rows, since, end, is_complete) = (self.rows, self.since, self.end, sums == amounts);
-        // The customer `Total Wine` may order as many as the two before it.
-        let is_name = label == Label::Word && gaps == 0 && !(is_complete || is_several || is_precise);
-        let label = if is_name { Label::None } else { label };
-        is_total.then_some(Evidence {
-            rows,
-            since,
-            end,
-            is_direct: false,
-            label,
-            gaps,
-            is_several,
-            is_complete,
-        })
+        evidence.is_complete = unequal == 0;
+        let is_copy = total.label >= Label::Phrase || (self.rows == 1 && (evidence.is_marked() || equal > 1));
+        if equal == 0 || (evidence.columns == 0 && !(is_copy && evidence.is_complete)) {
+            return None;
+        }
+        evidence.arithmetic += ADDEND_SCORE * (most_addends.clamp(2, 6) - 2) as f64;
+        // Among many columns, some match by chance.
+        evidence.arithmetic -=
+            f64::from(evidence.columns + 1) * (f64::from(equal + unequal) / f64::from(equal)).log2();
+        if has_id && total.label < Label::Phrase {
+            evidence.arithmetic -= ID_PENALTY;
+        }
+        Some(evidence)
     }
+}
+
+/// Scores a match by the denominator of an addend's share in the sum: 20 of 30 is only 2/3, but 5.50 of 30.50 is 11/61.
+fn precision(total: f64, sum: f64, addend: f64) -> f64 {
+    let millionths = |value: f64| (value.abs() * 1e6).round().max(1.0) as u128;
+    // Euclid's algorithm finds the greatest common divisor.
+    let mut divisor = millionths(sum);
+    let mut rest = millionths(addend);
+    while rest != 0 {
+        (divisor, rest) = (rest, divisor % rest);
+    }
+    let bits = ((millionths(sum) / divisor) as f64).log2();
+    // Prices such as 19.99 have many digits but few values, so they match by chance, especially after rounding.
+    let trusted = if (total / sum - 1.0).abs() < PRECISION { 7.0 } else { 2.0 };
+    bits.min(trusted) + (bits - 12.0).clamp(0.0, 4.0)
 }
