@@ -72,6 +72,9 @@ pub const COORDINATOR_SILENCE_MAX: Duration = Duration::from_millis(800);
 pub const COMMIT_OFFSETS_MAX: usize = 1000;
 /// How long a closing consumer tries to commit its offsets and to leave the group.
 pub const GOODBYE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Roughly the memory of a record that waits for a concurrent handler, without its key, value and headers.
+pub(crate) const RECORD_OVERHEAD_BYTES: usize = 256;
 /// How many messages wait in a session's queue until the transport takes them.
 pub const SESSION_QUEUE_MESSAGES: usize = 16;
 /// The wait before the first retry. It doubles up to [`BACKOFF_MAX`].

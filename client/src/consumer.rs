@@ -6,6 +6,7 @@
 
 mod buffer;
 mod claims;
+mod concurrent;
 mod decode;
 mod grouped;
 mod handle;
@@ -13,6 +14,7 @@ mod lease;
 mod member;
 mod records;
 mod same_shard;
+mod schedule;
 mod session;
 mod sharing;
 mod streams;
@@ -195,6 +197,7 @@ pub struct Tail {
 /// example because its decompressed size has no end), is skipped with a warning ([`ConsumerBuilder::stop_at_unreadable`]).
 ///
 /// It is also a [`Stream`] of records. For combinators whose names are also methods of the consumer, use [`Consumer::records`].
+/// To handle several records at a time, use [`Consumer::handle_concurrently`]: concurrent combinators can skip records.
 ///
 /// # In a group
 /// Instances of a service that use the same group name share the partitions of the topics:
@@ -366,6 +369,11 @@ impl Consumer {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # Concurrent combinators lose records
+    /// In a group, taking a record from the stream marks all earlier ones as handled. `try_for_each_concurrent`, `buffered`,
+    /// `chunks` and spawned tasks take records before the earlier ones are finished, so a failure, a crash or a rebalance
+    /// **skips those records permanently**. Use [`Consumer::handle_concurrently`] instead.
     pub fn records(&mut self) -> Records<'_> {
         Records(self)
     }

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::task::Waker;
 
 use bytes::Bytes;
 use caudal_proto::v1 as wire;
@@ -25,6 +26,8 @@ pub(super) struct BatchProgress {
     handled: AtomicI64,
     /// All records before this offset were given to the application.
     taken: AtomicI64,
+    /// No commit passes this offset: concurrent handlers have not finished its record.
+    commit_limit: AtomicI64,
     /// The partition no longer belongs to this consumer, so no more records are given out.
     over: AtomicBool,
 }
@@ -32,7 +35,16 @@ pub(super) struct BatchProgress {
 impl BatchProgress {
     fn new(offset: i64) -> Arc<Self> {
         let (handled, taken) = (AtomicI64::new(offset), AtomicI64::new(offset));
-        Arc::new(BatchProgress { handled, taken, over: AtomicBool::new(false) })
+        Arc::new(BatchProgress {
+            handled,
+            taken,
+            commit_limit: AtomicI64::new(i64::MAX),
+            over: AtomicBool::new(false),
+        })
+    }
+
+    pub(super) fn limit_commits(&self, oldest_unfinished: Option<i64>) {
+        self.commit_limit.store(oldest_unfinished.unwrap_or(i64::MAX), Ordering::Release);
     }
 
     /// The application has taken a record.
@@ -58,7 +70,7 @@ impl BatchProgress {
         self.taken.store(offset, Ordering::Release);
     }
 
-    fn set(&self, offset: i64) {
+    pub(super) fn set(&self, offset: i64) {
         self.handled.store(offset, Ordering::Release);
         self.taken.store(offset, Ordering::Release);
     }
@@ -115,6 +127,10 @@ pub(super) struct Group {
     changes: VecDeque<Change>,
     /// The application requests changes of the assignment, so a revoked partition waits until it has been told.
     listens: bool,
+    /// Wakes the task that runs concurrent handlers. While it is set, that task releases revoked partitions.
+    handlers: Option<Waker>,
+    /// The revoked partitions that it has not released yet.
+    draining: Vec<Key>,
     /// Set if the partition of the application's current record was lost.
     lost: Option<Error>,
     /// The member left because the application made no requests. It joins again with the next request.
@@ -140,6 +156,8 @@ impl Group {
             at_hand: None,
             changes: VecDeque::new(),
             listens: false,
+            handlers: None,
+            draining: Vec::new(),
             lost: None,
             left_idle: false,
             asked: 0,
@@ -198,7 +216,10 @@ impl State {
             let Some(claim) = claim.filter(|claim| claim.leaving == Leaving::No) else { continue };
             claim.leaving = Leaving::Untold;
             claim.progress.over.store(true, Ordering::Release);
-            if waits {
+            if let Some(handlers) = &group.handlers {
+                group.draining.push(key.clone());
+                handlers.wake_by_ref();
+            } else if waits {
                 waiting.push(key.clone());
             } else {
                 self.let_go(key);
@@ -211,6 +232,32 @@ impl State {
             self.wake_reader();
         }
         keys.iter().for_each(|key| self.raise_change(key));
+    }
+
+    /// Releases the revoked partitions that have no running handler, and returns whether there were any. Later revocations wake
+    /// `handlers`, and wait for the next call; `None` ends that.
+    pub(super) fn release_drained(
+        &mut self,
+        handlers: Option<&Waker>,
+        is_busy: impl Fn(&Key) -> bool,
+    ) -> bool {
+        let Some(group) = &mut self.group else { return false };
+        group.handlers = handlers.cloned();
+        let drained: Vec<Key> = group.draining.extract_if(.., |key| !is_busy(key)).collect();
+        for key in &drained {
+            // The partition may have been lost and assigned again meanwhile.
+            if self.parts.get(key).is_some_and(Part::is_leaving) {
+                self.let_go(key);
+            }
+        }
+        !drained.is_empty()
+    }
+
+    /// A handler has finished, so the application is not stuck, even if it needs no further record yet.
+    pub(super) fn note_activity(&mut self) {
+        if let Some(group) = &mut self.group {
+            group.asked += 1;
+        }
     }
 
     /// All partitions may already be assigned to other members.
@@ -329,7 +376,9 @@ impl State {
         let part = self.parts.get(key)?;
         let claim = part.claim.as_ref()?;
         let is_at_hand = self.group.as_ref()?.at_hand.as_ref() == Some(key);
-        Some(if is_at_hand { at_hand(&claim.progress) } else { part.cursor.position() })
+        let offset = if is_at_hand { at_hand(&claim.progress) } else { part.cursor.position() };
+        // The limit is read last, because it is set before a record counts as handled.
+        Some(offset.min(claim.progress.commit_limit.load(Ordering::Acquire)))
     }
 
     /// Commits what is handled. If the application itself asks for the commit (`answer`), everything that it has taken counts

@@ -82,6 +82,10 @@ impl RecordBatch {
         self.next
     }
 
+    pub(super) fn progress(&self) -> Option<&Arc<BatchProgress>> {
+        self.progress.as_ref()
+    }
+
     /// The application has handled everything that it has taken.
     pub(super) fn settle(&self) {
         if let Some(progress) = &self.progress {

@@ -71,6 +71,10 @@ impl Handle {
         }
     }
 
+    pub(super) fn shared(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+
     pub(super) fn client(&self) -> &Client {
         &self.client
     }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "what a helper does not find is the failure of its test")]
 
 mod admin;
+mod concurrent;
 mod consumer;
 mod fake;
 mod group_admin;
