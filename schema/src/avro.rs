@@ -10,6 +10,8 @@ mod logical;
 mod parse;
 mod positions;
 mod read;
+mod resolve;
+mod resolve_json;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,6 +75,8 @@ pub struct Type {
     /// As they were written, so possibly relative to the type's namespace.
     aliases: Vec<Arc<str>>,
     logical: Option<Logical>,
+    /// The position of an enum's default.
+    default_symbol: Option<usize>,
     /// The position of each field, symbol or branch.
     positions: BTreeMap<Arc<str>, usize>,
 }
@@ -81,6 +85,11 @@ impl Type {
     /// The name without its namespace.
     pub fn short_name(&self) -> &str {
         split_name(&self.name).1
+    }
+
+    /// Empty unless it is a record.
+    fn fields(&self) -> &[Field] {
+        if let Encoding::Record(fields) = &self.encoding { fields } else { &[] }
     }
 
     fn is_named(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The primitives of Avro and Protobuf, and the bound on what a record can expand to.
 
-use crate::limits::{DEPTH_MAX, VALUE_BYTES, expansion_max, work_max};
+use crate::limits::{DEPTH_MAX, TREE_BYTES_MAX, VALUE_BYTES, expansion_max, work_max};
 use crate::{Invalid, Problem};
 
 /// A part of a payload. No length is trusted before it has been compared with the remaining bytes.
@@ -84,6 +84,11 @@ impl Budget {
     /// For an input of `bytes` whose values are only visited.
     pub(crate) fn of_work(bytes: usize) -> Budget {
         Budget { limit: work_max(bytes), spent: 0 }
+    }
+
+    /// For the tree of a typed record.
+    pub(crate) fn of_tree() -> Budget {
+        Budget { limit: TREE_BYTES_MAX, spent: 0 }
     }
 
     /// The number of values that cost as much as was spent.

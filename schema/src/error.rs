@@ -70,7 +70,8 @@ impl Invalid {
         &self.0.1
     }
 
-    pub(crate) fn mismatch(problem: impl fmt::Display) -> Invalid {
+    /// A [`Problem::Mismatch`] of bounded length.
+    pub fn mismatch(problem: impl fmt::Display) -> Invalid {
         Problem::Mismatch(shortened(&problem.to_string(), MESSAGE_CHARS_MAX)).into()
     }
 
@@ -88,13 +89,13 @@ impl Invalid {
 
     /// Prepends the name of a field or the key of a map to the path.
     #[cold]
-    pub(crate) fn in_field(self, name: &str) -> Invalid {
+    pub fn in_field(self, name: &str) -> Invalid {
         self.within(&shortened(name, QUOTED_CHARS_MAX))
     }
 
     /// Prepends a position in a list to the path.
     #[cold]
-    pub(crate) fn in_item(self, index: usize) -> Invalid {
+    pub fn in_item(self, index: usize) -> Invalid {
         self.within(&format!("[{index}]"))
     }
 

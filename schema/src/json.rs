@@ -24,9 +24,12 @@ pub(crate) enum Json<'a> {
 
 /// Parses a document, which may begin with a byte order mark.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Json<'_>, Invalid> {
-    let text = str::from_utf8(bytes)
-        .map_err(|error| Problem::NotJson { expected: "UTF-8", position: error.valid_up_to() })?;
-    build(text, &mut Tree)
+    build(utf8(bytes)?, &mut Tree)
+}
+
+pub(crate) fn utf8(document: &[u8]) -> Result<&str, Problem> {
+    str::from_utf8(document)
+        .map_err(|error| Problem::NotJson { expected: "UTF-8", position: error.valid_up_to() })
 }
 
 impl<'a> Json<'a> {

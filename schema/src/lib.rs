@@ -21,9 +21,10 @@ mod schema;
 #[cfg(test)]
 mod tests;
 mod time;
+pub mod value;
 mod writer;
 
-pub use bare::decode_bare;
+pub use bare::{decode_bare, read_bare};
 pub use compatibility::{Compatibility, Incompatibility};
 pub use error::{Invalid, Problem, SchemaError};
 pub use frame::{Frame, KEY_SCHEMA_HEADER, Payload, SchemaId, VALUE_SCHEMA_HEADER};

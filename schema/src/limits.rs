@@ -59,6 +59,9 @@ pub(crate) fn element_memory(name: &str) -> usize {
 /// The memory of one decoded value.
 pub(crate) const VALUE_BYTES: usize = 40;
 
+/// The tree of one typed record, including the defaults that the reader's schema adds. It holds millions of values.
+pub(crate) const TREE_BYTES_MAX: usize = 512 << 20;
+
 /// The size to which an Avro or Protobuf record of `bytes` may expand, counting [`VALUE_BYTES`] and the field name for each value.
 /// These formats can encode any number of nulls or defaults in a few bytes.
 pub(crate) fn expansion_max(bytes: usize) -> usize {

@@ -13,6 +13,7 @@ mod model;
 mod options;
 mod print;
 mod read;
+mod resolve;
 mod source;
 mod wire;
 

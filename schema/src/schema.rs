@@ -3,10 +3,12 @@
 use std::fmt;
 
 use crate::avro::Avro;
+use crate::binary::Budget;
 use crate::json_schema::JsonSchema;
 use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX, expansion_max};
 use crate::output::Output;
 use crate::protobuf::{MapForms, Protobuf, spells_out_entries};
+use crate::value::Value;
 use crate::{Incompatibility, Invalid, Payload, Problem, SchemaError, json};
 
 /// A schema language.
@@ -260,6 +262,29 @@ impl Schema {
             Parsed::Json(_) => json::parse(payload.bytes)?.to_string(),
         };
         if text.len() > bytes_max { Err(Problem::Expansion { limit: bytes_max }.into()) } else { Ok(text) }
+    }
+
+    /// Reads a key or a value that this schema wrote, with the names and defaults of `reader`. Whatever the reader lacks, or
+    /// declares with an incompatible type, stays as it was written.
+    pub fn resolve<'a>(&'a self, payload: Payload<'a>, reader: &'a Schema) -> Result<Value<'a>, Invalid> {
+        match (&self.0, &reader.0) {
+            (Parsed::Avro(writer), Parsed::Avro(reader)) => writer.to_value(payload.bytes, reader),
+            (Parsed::Protobuf(writer), Parsed::Protobuf(reader)) => writer.to_value(payload, reader),
+            (Parsed::Json(_), _) => Value::from_json(payload.bytes),
+            _ => self.resolve(payload, self),
+        }
+    }
+
+    /// Like [`Schema::resolve`] with this schema as the reader, for a value that is stored as JSON. Only Avro changes it.
+    pub fn resolve_json<'a>(&'a self, value: Value<'a>) -> Result<Value<'a>, Invalid> {
+        match self.as_avro() {
+            Some(avro) => avro.resolve_json(avro.root(), value, &mut Budget::of_tree()),
+            None => Ok(value),
+        }
+    }
+
+    pub(crate) fn as_avro(&self) -> Option<&Avro> {
+        if let Parsed::Avro(avro) = &self.0 { Some(avro) } else { None }
     }
 
     /// The encoded value without Protobuf's message indexes.

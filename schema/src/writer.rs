@@ -64,6 +64,20 @@ impl Writer {
         })
     }
 
+    /// Like [`Writer::encode`], for the JSON of an application's type. In Avro, it truncates times to the unit of their field,
+    /// and takes a number for the position of an enum's symbol.
+    pub fn encode_typed(&self, json: &[u8]) -> Result<Vec<u8>, Invalid> {
+        let Some(avro) = self.schema.as_avro() else { return self.encode(json) };
+        match self.layout {
+            Layout::Framed => {
+                Ok(Encoded { message_indexes: Vec::new(), bytes: avro.encode_adapting(json)? }
+                    .framed(self.id))
+            }
+            Layout::Bare => avro.encode_adapting(json),
+            Layout::Json => avro.adapt(json),
+        }
+    }
+
     /// Like [`Writer::encode`]. Users write keys without quotes, so one that does not match is also tried as a string.
     pub fn encode_key(&self, key: &[u8]) -> Result<Vec<u8>, Invalid> {
         let as_string = || self.encode(json::quoted(str::from_utf8(key).ok()?).as_bytes()).ok();

@@ -140,7 +140,7 @@ impl<'a> Resolution<'a> {
 }
 
 /// Whether the types are of the same kind, or the writer's can be promoted.
-fn is_readable(read: &Type, written: &Type) -> bool {
+pub(super) fn is_readable(read: &Type, written: &Type) -> bool {
     use Encoding::{Bytes, Double, Float, Int, Long, String};
     discriminant(&read.encoding) == discriminant(&written.encoding)
         || matches!(

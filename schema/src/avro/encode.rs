@@ -1,6 +1,7 @@
 //! Converts JSON to Avro. A value of a union may be bare, or wrapped in the name of its type.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use super::logical::Logical;
 use super::{Avro, Encoding, Field, Type, TypeId};
@@ -10,25 +11,42 @@ use crate::error::alternatives;
 use crate::json::{self, Json};
 use crate::limits::VALUE_BYTES;
 use crate::scalar::{INT32, INT64};
+use crate::time::Temporal;
 use crate::{Invalid, Problem};
 
 impl Avro {
     pub(crate) fn encode(&self, document: &[u8], coerce: bool) -> Result<Vec<u8>, Invalid> {
-        let value = json::parse(document)?;
-        let budget = Budget::of_memory(document.len() + self.fields);
-        let mut encoder = Encoder { schema: self, out: Vec::new(), budget, coerce, is_default: false };
-        if self.is_raw() {
-            return encoder.bytes(&self.types[self.root], &value);
+        Encoder { coerce, ..Encoder::new(self, document.len()) }.root(&json::parse(document)?)
+    }
+
+    /// Like [`Avro::encode`], but truncates times to their unit, and takes the position of an enum's symbol.
+    pub(crate) fn encode_adapting(&self, document: &[u8]) -> Result<Vec<u8>, Invalid> {
+        Encoder { adapts: true, ..Encoder::new(self, document.len()) }.root(&json::parse(document)?)
+    }
+
+    /// The document with the changes of [`Avro::encode_adapting`], so that [`Avro::encode`] accepts it.
+    pub(crate) fn adapt(&self, document: &[u8]) -> Result<Vec<u8>, Invalid> {
+        let mut value = json::parse(document)?;
+        let mut encoder = Encoder { adapts: true, ..Encoder::new(self, document.len()) };
+        encoder.root(&value)?;
+        if encoder.adapted.is_empty() {
+            return Ok(document.to_vec());
         }
-        encoder.value(self.root, &value, 0)?;
+        replace(&mut value, &mut encoder.adapted.into_iter().collect());
+        Ok(value.to_string().into_bytes())
+    }
+
+    pub(super) fn encode_default(&self, field: &Field) -> Result<Vec<u8>, Invalid> {
+        let default = field.default.as_deref().ok_or_else(Invalid::missing_field)?;
+        let mut encoder = Encoder::new(self, default.len());
+        encoder.default(field.type_id, default, 0)?;
         Ok(encoder.out)
     }
 
     /// Whether a field's default does not match its type, and how many steps it took to find out.
     pub(super) fn check_default(&self, field: &Field) -> (bool, usize) {
         let default = field.default.as_deref().unwrap_or_default();
-        let budget = Budget::of_memory(default.len() + self.fields);
-        let mut encoder = Encoder { schema: self, out: Vec::new(), budget, coerce: false, is_default: false };
+        let mut encoder = Encoder::new(self, default.len());
         let encoded = encoder.default(field.type_id, default, 0);
         (
             encoded.is_err_and(|error| matches!(error.problem(), Problem::Mismatch(_))),
@@ -45,12 +63,45 @@ struct Encoder<'a> {
     coerce: bool,
     /// Defaults have neither wrappers nor the readable forms of bytes.
     is_default: bool,
+    /// See [`Avro::encode_adapting`].
+    adapts: bool,
+    /// The address of each value that was adapted, and the string that was encoded instead.
+    adapted: Vec<(usize, String)>,
 }
 
 impl Encoder<'_> {
+    fn new(schema: &Avro, input_bytes: usize) -> Encoder<'_> {
+        let budget = Budget::of_memory(input_bytes + schema.fields);
+        Encoder {
+            schema,
+            out: Vec::new(),
+            budget,
+            coerce: false,
+            is_default: false,
+            adapts: false,
+            adapted: Vec::new(),
+        }
+    }
+
+    fn root(&mut self, value: &Json<'_>) -> Result<Vec<u8>, Invalid> {
+        if self.schema.is_raw() {
+            return self.bytes(&self.schema.types[self.schema.root], value);
+        }
+        self.value(self.schema.root, value, 0)?;
+        Ok(std::mem::take(&mut self.out))
+    }
+
     fn value(&mut self, id: TypeId, value: &Json<'_>, depth: usize) -> Result<(), Invalid> {
         self.budget.value(depth)?;
         let kind = &self.schema.types[id];
+        if self.adapts
+            && !self.is_default
+            && let Some(text) = adapted(kind, value)
+        {
+            self.scalar(kind, &Json::String(Cow::Borrowed(&text)))?;
+            self.adapted.push((std::ptr::from_ref(value).addr(), text));
+            return Ok(());
+        }
         match (&kind.encoding, value) {
             (Encoding::Union(branches), _) => return self.union(id, branches, value, depth + 1),
             (Encoding::Record(fields), Json::Object(members)) => {
@@ -142,7 +193,17 @@ impl Encoder<'_> {
         value: &Json<'_>,
         depth: usize,
     ) -> Result<(), Invalid> {
+        if self.adapts && self.schema.types[id].is_tagged() {
+            // A branch that takes the value unchanged has precedence.
+            self.adapts = false;
+            let written = self.union(id, branches, value, depth);
+            self.adapts = true;
+            if !written.as_ref().is_err_and(|error| matches!(error.problem(), Problem::Mismatch(_))) {
+                return written;
+            }
+        }
         self.budget.spend(branches.len())?;
+        let adapted_before = self.adapted.len();
         let (start, coerce) = (self.out.len(), self.coerce);
         let mut best: Option<((bool, usize), Invalid)> = None;
         for (at, content, coerces) in self.candidates(id, branches, value) {
@@ -155,6 +216,7 @@ impl Encoder<'_> {
                 done => return done,
             };
             self.out.truncate(start);
+            self.adapted.truncate(adapted_before);
             // The most useful error is that of the branch that was named, or else the deepest one.
             let rank = (!std::ptr::eq(content, value), error.path().split_terminator(['.', '[']).count());
             if best.as_ref().is_none_or(|(best, _)| rank > *best) {
@@ -284,6 +346,34 @@ impl Encoder<'_> {
         }
         let bytes: Result<_, _> = value.to_text(self.coerce)?.chars().map(u8::try_from).collect();
         bytes.map_err(|_| value.unexpected("a string with one character from U+0000 to U+00FF for each byte"))
+    }
+}
+
+/// The string for a time that is more precise than its type, or for the position of an enum's symbol.
+fn adapted(kind: &Type, value: &Json<'_>) -> Option<String> {
+    match (kind.logical, &kind.encoding, value) {
+        (Some(Logical::Temporal(temporal, unit)), _, Json::String(text)) if temporal != Temporal::Date => {
+            let nanos = temporal.parse(text, false)?;
+            let excess = nanos.rem_euclid(unit.into());
+            if excess == 0 { None } else { temporal.format(nanos - excess) }
+        }
+        (_, Encoding::Enum { symbols, .. }, Json::Number(position)) => {
+            Some(symbols.get(position.parse::<usize>().ok()?)?.to_string())
+        }
+        _ => None,
+    }
+}
+
+/// Replaces the values at these addresses with strings.
+fn replace(value: &mut Json<'_>, strings: &mut BTreeMap<usize, String>) {
+    match value {
+        Json::Array(items) => items.iter_mut().for_each(|item| replace(item, strings)),
+        Json::Object(members) => members.iter_mut().for_each(|(_, member)| replace(member, strings)),
+        _ => {
+            if let Some(text) = strings.remove(&std::ptr::from_mut(value).addr()) {
+                *value = Json::String(text.into());
+            }
+        }
     }
 }
 

@@ -167,8 +167,9 @@ impl Parser {
             self.check_name(symbol, symbol.len())?;
             self.declare(id, "symbol", symbol.clone())?;
         }
-        let has_default =
-            schema.text("default").is_some_and(|name| self.types[id].positions.contains_key(name));
+        let kind = &mut self.types[id];
+        kind.default_symbol = schema.text("default").and_then(|name| kind.positions.get(name).copied());
+        let has_default = kind.default_symbol.is_some();
         if let Some(default) = schema.get("default").filter(|_| self.is_strict && !has_default) {
             return Err(default.unexpected("one of the enum's symbols as its default"));
         }

@@ -44,10 +44,19 @@ impl Avro {
             visitor.scalar(self.root, Scalar::Bytes(payload));
             return Ok(());
         }
+        self.read_type(self.root, payload, visitor)
+    }
+
+    pub(super) fn read_type<V: Visitor>(
+        &self,
+        id: TypeId,
+        payload: &[u8],
+        visitor: &mut V,
+    ) -> Result<(), Invalid> {
         let budget =
             if V::KEEPS_VALUES { Budget::of_memory(payload.len()) } else { Budget::of_work(payload.len()) };
         let mut walk = Walk { schema: self, reader: Reader::new(payload), budget, visitor };
-        walk.value(self.root, 0)?;
+        walk.value(id, 0)?;
         if walk.reader.rest.is_empty() { Ok(()) } else { Err(walk.reader.malformed("extra bytes")) }
     }
 }

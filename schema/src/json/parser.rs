@@ -12,6 +12,9 @@ pub trait Builder<'a> {
     /// Any value.
     type Value;
 
+    /// The most values that a document may have.
+    const VALUES_MAX: usize = JSON_VALUES_MAX;
+
     /// Converts the name of a member.
     fn name(&mut self, text: Cow<'a, str>) -> Self::Name;
     /// A boolean or null.
@@ -24,6 +27,11 @@ pub trait Builder<'a> {
     fn array(items: Vec<Self::Value>) -> Self::Value;
     /// An object, with its members in their original order and with any duplicates.
     fn object(members: Vec<(Self::Name, Self::Value)>) -> Self::Value;
+    /// Receives each finished value with its text.
+    #[inline]
+    fn with_source(value: Self::Value, _text: &'a str) -> Self::Value {
+        value
+    }
 }
 
 /// Parses a document, which may begin with a byte order mark.
@@ -74,10 +82,12 @@ impl<'a, B: Builder<'a>> Cursor<'a, '_, B> {
 
     fn value(&mut self, depth: usize) -> Result<B::Value, Invalid> {
         self.values += 1;
-        if self.values > JSON_VALUES_MAX {
+        if self.values > B::VALUES_MAX {
             return Err(Problem::TooManyValues.into());
         }
-        match self.next_token() {
+        let token = self.next_token();
+        let start = self.position;
+        let value = match token {
             Some(b'{' | b'[') if depth == DEPTH_MAX => Err(Problem::TooDeep.into()),
             Some(b'{') => self.sequence(b'}', |cursor| cursor.member(depth + 1)).map(B::object),
             Some(b'[') => self.sequence(b']', |cursor| cursor.value(depth + 1)).map(B::array),
@@ -86,7 +96,8 @@ impl<'a, B: Builder<'a>> Cursor<'a, '_, B> {
             Some(b't') => self.literal("true", Some(true)),
             Some(b'f') => self.literal("false", Some(false)),
             _ => self.literal("null", None),
-        }
+        };
+        value.map(|value| B::with_source(value, &self.text[start..self.position]))
     }
 
     fn sequence<T>(

@@ -135,7 +135,7 @@ impl<'a> Rules<'a> {
 }
 
 /// The same type for all that can replace each other.
-fn family(kind: Kind) -> Kind {
+pub(super) fn family(kind: Kind) -> Kind {
     match kind {
         Kind::Bool | Kind::Int32 | Kind::Uint32 | Kind::Uint64 | Kind::Enum(_) => Kind::Int64,
         Kind::Sint32 => Kind::Sint64,

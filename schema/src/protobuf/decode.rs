@@ -5,9 +5,9 @@ use super::{
 };
 use crate::binary::unzigzag;
 use crate::decimal::Decimal;
-use crate::json::quoted;
 use crate::output::Output;
 use crate::time::{SECOND, Temporal};
+use crate::value::Value;
 use crate::{Invalid, Payload, Scalar};
 
 impl Protobuf {
@@ -42,8 +42,8 @@ impl<'a> Printer<'a> {
                 _ => self.out.raw("null"),
             },
 
-            _ => match self.single(message, &found) {
-                Some(text) => self.out.raw(&text),
+            _ => match self.decoder.single(message, &found) {
+                Some(value) => value.print(&mut self.out),
                 None => return self.object(message, &found, depth + 1),
             },
         }
@@ -64,30 +64,6 @@ impl<'a> Printer<'a> {
         }
         self.out.raw("}");
         Ok(())
-    }
-
-    /// The JSON of a timestamp, a duration or a decimal, unless it is out of range.
-    fn single(&mut self, message: &Message, found: &Occurrences<'a>) -> Option<String> {
-        let well_known = message.well_known.filter(|_| found.unknown.is_empty())?;
-        let values =
-            message.fields.iter().zip(&found.fields).map(|(field, found)| self.scalar(field, found).ok());
-        match (well_known, &values.collect::<Option<Vec<_>>>()?[..]) {
-            (WellKnown::Timestamp, &[Scalar::Long(seconds), Scalar::Long(nanos @ 0..1_000_000_000)]) => {
-                Some(quoted(&Temporal::Timestamp.format(i128::from(seconds) * SECOND + i128::from(nanos))?))
-            }
-            (
-                WellKnown::Duration,
-                &[Scalar::Long(seconds), Scalar::Long(nanos @ -999_999_999..1_000_000_000)],
-            ) => {
-                let total = i128::from(seconds) * SECOND + i128::from(nanos);
-                let text = Decimal::from_bytes(&total.to_be_bytes(), 9)?.to_string();
-                Some(format!("\"{}s\"", text.trim_end_matches('0').trim_end_matches('.')))
-            }
-            (WellKnown::Decimal, &[Scalar::Bytes(unscaled), _, Scalar::Long(scale)]) => {
-                Some(Decimal::from_bytes(unscaled, scale.try_into().ok()?)?.to_string())
-            }
-            _ => None,
-        }
     }
 
     fn field(&mut self, field: &Field, found: &[Reader<'a>], depth: usize) -> Result<(), Invalid> {
@@ -114,12 +90,12 @@ impl<'a> Printer<'a> {
     fn item(&mut self, field: &Field, found: &[Reader<'a>], depth: usize) -> Result<(), Invalid> {
         match field.kind {
             Kind::Message(id) => self.message(id, found, depth),
-            _ => self.scalar(field, found).map(|value| self.out.scalar(value)),
+            _ => self.decoder.narrowed(field, found).map(|value| self.out.scalar(value)),
         }
     }
 
     fn key(&mut self, field: &Field, found: &[Reader<'a>]) -> Result<(), Invalid> {
-        match self.scalar(field, found)? {
+        match self.decoder.narrowed(field, found)? {
             Scalar::Text(key) => self.out.key(key),
             other => {
                 let mut key = Output::new(usize::MAX);
@@ -129,15 +105,43 @@ impl<'a> Printer<'a> {
         }
         Ok(())
     }
+}
+
+impl<'a> Decoder<'a> {
+    /// A timestamp, a duration or a decimal as one value, unless it is out of range.
+    pub(super) fn single(&mut self, message: &Message, found: &Occurrences<'a>) -> Option<Value<'a>> {
+        let well_known = message.well_known.filter(|_| found.unknown.is_empty())?;
+        let values =
+            message.fields.iter().zip(&found.fields).map(|(field, found)| self.narrowed(field, found).ok());
+        match (well_known, &values.collect::<Option<Vec<_>>>()?[..]) {
+            (WellKnown::Timestamp, &[Scalar::Long(seconds), Scalar::Long(nanos @ 0..1_000_000_000)]) => {
+                Some(Value::Text(
+                    Temporal::Timestamp.format(i128::from(seconds) * SECOND + i128::from(nanos))?.into(),
+                ))
+            }
+            (
+                WellKnown::Duration,
+                &[Scalar::Long(seconds), Scalar::Long(nanos @ -999_999_999..1_000_000_000)],
+            ) => {
+                let total = i128::from(seconds) * SECOND + i128::from(nanos);
+                let text = Decimal::from_bytes(&total.to_be_bytes(), 9)?.to_string();
+                Some(Value::Text(format!("{}s", text.trim_end_matches('0').trim_end_matches('.')).into()))
+            }
+            (WellKnown::Decimal, &[Scalar::Bytes(unscaled), _, Scalar::Long(scale)]) => {
+                Some(Value::Decimal(Decimal::from_bytes(unscaled, scale.try_into().ok()?)?.to_string()))
+            }
+            _ => None,
+        }
+    }
 
     /// As Protobuf specifies, a 32-bit field ignores the upper bits of a larger value.
-    fn scalar(&mut self, field: &Field, found: &[Reader<'a>]) -> Result<Scalar<'a>, Invalid> {
-        let Some(mut last) = found.last().copied() else { return self.decoder.scalar(field, found) };
+    pub(super) fn narrowed(&mut self, field: &Field, found: &[Reader<'a>]) -> Result<Scalar<'a>, Invalid> {
+        let Some(mut last) = found.last().copied() else { return self.scalar(field, found) };
         Ok(match field.kind {
             Kind::Int32 => Scalar::Long((last.varint()? as i32).into()),
             Kind::Uint32 => Scalar::Unsigned((last.varint()? as u32).into()),
             Kind::Sint32 => Scalar::Long(unzigzag((last.varint()? as u32).into())),
-            _ => self.decoder.scalar(field, found)?,
+            _ => self.scalar(field, found)?,
         })
     }
 }

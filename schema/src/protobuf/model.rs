@@ -79,6 +79,7 @@ pub struct Field {
     pub kind: Kind,
     /// How many values it has.
     pub label: Label,
+    pub(super) json_name: Arc<str>,
     pub(super) wire_type: WireType,
     pub(super) is_packed: bool,
     /// The position in [`Message::oneofs`].
@@ -187,7 +188,7 @@ fn enumeration(descriptor: &EnumDescriptor) -> Enum {
 fn message(descriptor: &MessageDescriptor, ids: &Ids) -> Message {
     let fields: Vec<_> = descriptor.fields().map(|descriptor| field(&descriptor, ids)).collect();
     let mut positions = BTreeMap::new();
-    positions.extend(descriptor.fields().map(|field| Arc::from(field.json_name())).zip(0..));
+    positions.extend(fields.iter().map(|field| field.json_name.clone()).zip(0..));
     positions.extend(fields.iter().map(|field| field.name.clone()).zip(0..));
     let well_known = match descriptor.full_name() {
         "google.protobuf.Timestamp" => Some(WellKnown::Timestamp),
@@ -249,6 +250,7 @@ fn field(descriptor: &FieldDescriptor, ids: &Ids) -> Field {
     });
     Field {
         name: descriptor.name().into(),
+        json_name: descriptor.json_name().into(),
         number: descriptor.number(),
         kind,
         label,
