@@ -1,7 +1,14 @@
-//! Encodes and decodes `serde` types with the schemas of the registry. Values pass through JSON, as in the CLI.
+//! Encodes and decodes `serde` types with the schemas of the registry.
 
+mod attempts;
+mod compound;
 mod decoder;
+mod deserializer;
 mod finite;
+mod names;
+mod stored;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
@@ -11,6 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::decoder::RecordDecoder;
+use self::stored::Reader;
 use crate::admin::schemas::{ResolvedSchema, SchemaRegistry};
 use crate::client::Client;
 use crate::config::invalid;
@@ -24,7 +32,6 @@ use crate::record::Record;
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// struct Order {
 ///     id: i64,
-///     #[serde(default)] // Records of earlier versions lack this field.
 ///     note: Option<String>,
 /// }
 ///
@@ -37,13 +44,16 @@ use crate::record::Record;
 /// # }
 /// ```
 ///
-/// Fields have the schema's names. Bytes are `Vec<u8>`, the symbols of enums are unit variants or strings, and dates and times
-/// are RFC 3339 strings, as `chrono` and `jiff` serialize them.
+/// Fields have the schema's names. Bytes are `Vec<u8>`, and the symbols of enums are unit variants, strings or integers. Decimals
+/// are decimal types or strings. Dates and times are RFC 3339 strings, as `chrono` and `jiff` serialize them, or in Avro also
+/// integers in the schema's unit.
 #[derive(Debug, Clone)]
 pub struct RecordSchema {
     writer: Writer,
     subject: Arc<str>,
     version: i32,
+    /// The application has chosen the version.
+    is_pinned: bool,
     decoder: RecordDecoder,
 }
 
@@ -55,6 +65,16 @@ impl SchemaRegistry {
     pub async fn for_topic(&self, topic: &str) -> Result<RecordSchema, Error> {
         let (subject, layout) = layout_of(&self.client, topic).await?;
         self.load(&subject, None, layout).await
+    }
+
+    /// Like [`SchemaRegistry::for_topic`], but pins the version for which the application's types were written. They then keep
+    /// working after a restart, even if a later version has renamed their fields.
+    ///
+    /// # Errors
+    /// See [`SchemaRegistry::for_topic`]. `NotFound` also if the version does not exist.
+    pub async fn for_topic_version(&self, topic: &str, version: i32) -> Result<RecordSchema, Error> {
+        let (subject, layout) = layout_of(&self.client, topic).await?;
+        self.load(&subject, Some(version), layout).await
     }
 
     /// A version of any subject, or its latest one, such as that of a topic's keys. What it encodes has a schema id.
@@ -82,6 +102,7 @@ impl SchemaRegistry {
             writer: Writer::new(schema, found.schema.id, layout),
             subject: subject.into(),
             version: found.version.map_or(0, |it| it.version),
+            is_pinned: version.is_some(),
             decoder: self.decoder(),
         })
     }
@@ -111,14 +132,14 @@ impl RecordSchema {
         Ok(self)
     }
 
-    /// The bytes of a key or a value.
+    /// The bytes of a key or a value. Times are truncated to the unit of their field.
     ///
     /// # Errors
     /// [`ErrorKind::Invalid`] if the value does not match the schema, or contains NaN or infinity. The message names the field.
     pub fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Vec<u8>, Error> {
         finite::check(value).map_err(|why| self.mismatch(&why))?;
         let json = serde_json::to_vec(value).map_err(|why| self.mismatch(&why))?;
-        self.writer.encode(&json).map_err(|why| self.mismatch(&why))
+        self.writer.encode_typed(&json).map_err(|why| self.mismatch(&why))
     }
 
     /// Like [`RecordSchema::encode`], for a value that generated code, such as that of `prost`, has already encoded.
@@ -129,12 +150,25 @@ impl RecordSchema {
         self.writer.frame(encoded).map_err(|why| self.mismatch(&why))
     }
 
-    /// A record's value, read with the schema that wrote it: see [`RecordDecoder::value`].
+    /// A record's value, with this version as the reader's schema. Protobuf fields match by number, and Avro fields by name or
+    /// alias. A field that the record lacks gets this version's default. Use an `Option` for tombstones.
     ///
     /// # Errors
     /// See [`RecordDecoder::value`].
     pub async fn decode<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
-        self.decoder.value(record).await
+        self.decoder.read_value(record, Some(self.reader())).await
+    }
+
+    /// Like [`RecordSchema::decode`], for a record's key, if this is a schema of keys.
+    ///
+    /// # Errors
+    /// See [`RecordDecoder::value`].
+    pub async fn decode_key<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
+        self.decoder.read_key(record, Some(self.reader())).await
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        Reader { schema: &self.writer.schema, layout: self.writer.layout, is_pinned: self.is_pinned }
     }
 
     /// The inverse of [`RecordSchema::frame`]: a record's value without its schema id and its message indexes.

@@ -1,4 +1,4 @@
-//! Finds the schema with which a record was written, and converts the record to JSON.
+//! Finds the schema with which a record was written, and decodes the record.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,11 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use caudal_schema::limits::BARE_VERSIONS_MAX;
+use caudal_schema::value::Value;
 use caudal_schema::{
-    Frame, JsonForm, KEY_SCHEMA_HEADER, Layout, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER, decode_bare,
+    Format, Frame, Invalid, KEY_SCHEMA_HEADER, Layout, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER,
+    read_bare,
 };
 use serde::de::DeserializeOwned;
 
+use super::stored::{self, Reader};
 use super::{layout_of, parse};
 use crate::client::Client;
 use crate::clock;
@@ -25,8 +28,10 @@ const SCHEMAS_MAX: usize = 1000;
 const FAILURE_KEPT: Duration = Duration::from_secs(10);
 
 /// The JSON of one key or value may be four times as large as the largest record.
-const TEXT: JsonForm = JsonForm { bytes_max: 64 << 20, has_byte_arrays: false };
-const FOR_SERDE: JsonForm = JsonForm { has_byte_arrays: true, ..TEXT };
+const JSON_BYTES_MAX: usize = 64 << 20;
+
+/// Converts a payload with the schema that wrote it.
+type Convert<'a, T> = fn(&Arc<Schema>, Payload<'a>) -> Result<T, Invalid>;
 
 /// The ids and schemas to try for values without an id, newest first.
 type Versions = Arc<[(i32, Arc<Schema>)]>;
@@ -53,23 +58,22 @@ impl RecordDecoder {
         RecordDecoder { client, cache: Arc::default() }
     }
 
-    /// A record's value. There is no reader schema, so a field that earlier versions lack needs `#[serde(default)]`. A null
-    /// value, as in a tombstone, is read as JSON's `null`: use an `Option`.
+    /// A record's value. There is no reader schema, so renamed and added fields are not resolved as they are by
+    /// [`RecordSchema::decode`](super::RecordSchema::decode). A null value, as in a tombstone, needs an `Option`.
     ///
     /// # Errors
     /// [`ErrorKind::Invalid`] if the record is bad: its schema is unknown, or it does not match that schema or `T`. Any other
     /// kind is no fault of the record, so try it again later: the registry is unavailable, or a permission is missing.
     pub async fn value<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
-        deserialize(record, "value", self.decode_value(record, FOR_SERDE).await, record.value.as_deref())
+        self.read_value(record, None).await
     }
 
-    /// A record's key.
+    /// A record's key. One without a schema is read as JSON, or else as plain text.
     ///
     /// # Errors
     /// See [`RecordDecoder::value`].
     pub async fn key<T: DeserializeOwned>(&self, record: &Record) -> Result<T, Error> {
-        let decoded = self.framed(record.key.as_deref(), record.header(KEY_SCHEMA_HEADER), FOR_SERDE).await;
-        deserialize(record, "key", decoded, record.key.as_deref())
+        self.read_key(record, None).await
     }
 
     /// A record's value as `caudal consume --decode` prints it; `None` if it is null, or is text without a schema.
@@ -77,7 +81,7 @@ impl RecordDecoder {
     /// # Errors
     /// See [`RecordDecoder::value`].
     pub async fn value_json(&self, record: &Record) -> Result<Option<String>, Error> {
-        self.decode_value(record, TEXT).await
+        self.decode_value(record, to_json).await
     }
 
     /// A record's key as JSON; `None` if it refers to no schema.
@@ -85,22 +89,52 @@ impl RecordDecoder {
     /// # Errors
     /// See [`RecordDecoder::value`].
     pub async fn key_json(&self, record: &Record) -> Result<Option<String>, Error> {
-        self.framed(record.key.as_deref(), record.header(KEY_SCHEMA_HEADER), TEXT).await
+        self.framed(record.key.as_deref(), record.header(KEY_SCHEMA_HEADER), to_json).await
     }
 
-    async fn decode_value(&self, record: &Record, form: JsonForm) -> Result<Option<String>, Error> {
+    pub(super) async fn read_value<T: DeserializeOwned>(
+        &self,
+        record: &Record,
+        reader: Option<Reader<'_>>,
+    ) -> Result<T, Error> {
+        let value = match self.decode_value(record, checked).await {
+            Ok(Some((writer, payload))) => stored::with_schema(&writer, payload, reader),
+            Ok(None) => stored::json(record.value.as_deref(), reader),
+            Err(error) => return Err(locate(error, "value", record)),
+        };
+        value.map_err(|why| locate(invalid(why.to_string()), "value", record))
+    }
+
+    pub(super) async fn read_key<T: DeserializeOwned>(
+        &self,
+        record: &Record,
+        reader: Option<Reader<'_>>,
+    ) -> Result<T, Error> {
+        let key = match self.framed(record.key.as_deref(), record.header(KEY_SCHEMA_HEADER), checked).await {
+            Ok(Some((writer, payload))) => stored::with_schema(&writer, payload, reader),
+            Ok(None) => stored::plain_key(record.key.as_deref()),
+            Err(error) => return Err(locate(error, "key", record)),
+        };
+        key.map_err(|why| locate(invalid(why.to_string()), "key", record))
+    }
+
+    async fn decode_value<'a, T>(
+        &self,
+        record: &'a Record,
+        convert: Convert<'a, T>,
+    ) -> Result<Option<T>, Error> {
         let Some(bytes) = record.value.as_deref() else { return Ok(None) };
         let mut error = None;
         // The second attempt sees versions and settings that have changed meanwhile.
         for is_retry in [false, true] {
             let Some(versions) = self.bare_versions(&record.topic, is_retry).await? else { break };
-            match decode_bare(&versions, bytes, form) {
-                Ok((_, json)) => return Ok(Some(json)),
+            match read_bare(&versions, bytes, |schema| convert(schema, Payload::bare(bytes))) {
+                Ok((_, value)) => return Ok(Some(value)),
                 Err(why) => error = Some(why),
             }
         }
         let header = record.header(VALUE_SCHEMA_HEADER);
-        match (self.framed(Some(bytes), header, form).await, error) {
+        match (self.framed(Some(bytes), header, convert).await, error) {
             (Ok(None), Some(why)) => Err(invalid(why)),
             // The topic may have had ids before it got its subject, but a value can also look like one by chance.
             (Err(error), Some(why)) if error.kind() == ErrorKind::Invalid => Err(invalid(why)),
@@ -132,16 +166,16 @@ impl RecordDecoder {
         Ok(found)
     }
 
-    async fn framed(
+    async fn framed<'a, T>(
         &self,
-        bytes: Option<&[u8]>,
-        header: Option<&[u8]>,
-        form: JsonForm,
-    ) -> Result<Option<String>, Error> {
+        bytes: Option<&'a [u8]>,
+        header: Option<&'a [u8]>,
+        convert: Convert<'a, T>,
+    ) -> Result<Option<T>, Error> {
         let Some(Frame { id, payload }) = bytes.and_then(|bytes| find_frame(bytes, header)) else {
             return Ok(None);
         };
-        let decoded = self.schema(id).await?.decode_as(payload, form);
+        let decoded = convert(&self.schema(id).await?, payload);
         decoded.map(Some).map_err(|why| invalid(format!("{id}: {why}")))
     }
 
@@ -190,20 +224,23 @@ fn find_frame<'a>(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Frame<'a>
     Frame::find(bytes, header).filter(|frame| frame.id > SchemaId::Number(0))
 }
 
-fn deserialize<T: DeserializeOwned>(
-    record: &Record,
-    part: &str,
-    decoded: Result<Option<String>, Error>,
-    stored: Option<&[u8]>,
-) -> Result<T, Error> {
-    let parsed = decoded.and_then(|decoded| {
-        let json = decoded.as_deref().map(str::as_bytes).or(stored).unwrap_or(b"null");
-        serde_json::from_slice(json).map_err(|why| invalid(why.to_string()))
-    });
+fn to_json(schema: &Arc<Schema>, payload: Payload<'_>) -> Result<String, Invalid> {
+    schema.decode(payload, JSON_BYTES_MAX)
+}
+
+/// Only selects the schema. The application's type need not be `Send`, so it is built after the last lookup.
+fn checked<'a>(schema: &Arc<Schema>, payload: Payload<'a>) -> Result<(Arc<Schema>, Payload<'a>), Invalid> {
+    // A JSON document can be read even if it breaks its schema's rules.
+    match schema.format() {
+        Format::Json => _ = Value::from_json(payload.bytes)?,
+        Format::Avro | Format::Protobuf => schema.validate(payload)?,
+    }
+    Ok((schema.clone(), payload))
+}
+
+fn locate(error: Error, part: &str, record: &Record) -> Error {
     let Record { topic, partition, offset, .. } = record;
-    parsed.map_err(|error| {
-        error.about(format_args!("cannot decode the {part} in {topic}:{partition} at offset {offset}"))
-    })
+    error.about(format_args!("cannot decode the {part} in {topic}:{partition} at offset {offset}"))
 }
 
 impl fmt::Debug for RecordDecoder {
