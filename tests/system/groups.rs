@@ -1,5 +1,7 @@
 //! Consumers that share a group: copies of a service that come, go, and are killed, and brokers that are.
 
+mod concurrent;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::{Client, GroupConfig, NewRecord};

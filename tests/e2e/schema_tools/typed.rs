@@ -98,3 +98,61 @@ async fn nan_and_infinity_are_rejected_instead_of_becoming_null() {
         assert!(error.kind() == ErrorKind::Invalid && error.message().contains(expected), "{error}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pinned_version_reads_a_field_that_a_producer_has_renamed() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Payment {
+        amount: Option<i64>,
+    }
+    let protobuf = r#"syntax = "proto3"; message Payment { int64 amount = 1; }"#;
+    let avro = r#"{"type":"record","name":"Payment","fields":[{"name":"amount","type":"long"}]}"#;
+    let broker = Fixture::new().topic("avro protobuf").topic("bare -c schema.subject=bare-value").broker();
+    let registry = sdk::connect(&broker).await.schemas();
+    for (topic, old, new) in [
+        ("protobuf", protobuf, protobuf.replace("amount", "cents")),
+        ("bare", protobuf, protobuf.replace("amount", "cents")),
+        ("avro", avro, avro.replace(r#""amount""#, r#""cents","aliases":["amount"]"#)),
+    ] {
+        broker.input(old).ok(format!("schema register {topic}-value -"));
+        let running = registry.for_topic(topic).await.unwrap();
+        broker.input(&new).ok(format!("schema register {topic}-value -"));
+        let value =
+            registry.for_topic(topic).await.unwrap().encode(&serde_json::json!({"cents": 500})).unwrap();
+        let restarted = registry.for_topic_version(topic, 1).await.unwrap();
+        for schema in [running, restarted] {
+            let payment: Payment = schema.decode(&record(topic, &value)).await.unwrap();
+            assert_eq!(payment.amount, Some(500), "{topic}");
+        }
+        assert_eq!(registry.for_topic_version(topic, 3).await.unwrap_err().kind(), ErrorKind::NotFound);
+    }
+
+    let key = registry.for_topic("protobuf").await.unwrap().encode(&serde_json::json!({"cents": 7})).unwrap();
+    let keys = registry.for_subject("protobuf-value", Some(1)).await.unwrap();
+    let keyed = NewRecord::to("avro").key(&key).to_record(0, 0);
+    assert_eq!(keys.decode_key::<Payment>(&keyed).await.unwrap().amount, Some(7));
+    let plain = NewRecord::to("avro").key("customer-7").to_record(0, 0);
+    assert_eq!(registry.decoder().key::<String>(&plain).await.unwrap(), "customer-7");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_validating_topic_accepts_a_time_that_was_truncated() {
+    let text = r#"{"type":"record","name":"Visit","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}"#;
+    #[derive(Serialize, Deserialize)]
+    struct Visit<T> {
+        at: T,
+    }
+    let broker = Fixture::new().broker();
+    let client = sdk::connect(&broker).await;
+    let producer = client.producer().build().await.unwrap();
+    for (topic, settings) in
+        [("framed", ""), ("json", " -c schema.subject=json-value -c schema.encoding=json")]
+    {
+        broker.input(text).ok(format!("schema register {topic}-value -"));
+        broker.ok(format!("topic create {topic} -c schema.validation.value=full{settings}"));
+        let schema = client.schemas().for_topic(topic).await.unwrap();
+        let value = schema.encode(&Visit { at: "1970-01-01T00:00:01.234999999Z" }).unwrap();
+        producer.send(NewRecord::to(topic).value(&value)).await.unwrap().await.unwrap();
+        assert_eq!(schema.decode::<Visit<i64>>(&record(topic, &value)).await.unwrap().at, 1234);
+    }
+}
