@@ -28,6 +28,9 @@ pub struct Invoice {
     pub total_cents: i64,
 }
 
+/// The version of both schemas. Records of later versions are read with its field names.
+const SCHEMA_VERSION: i32 = 1;
+
 const ORDER_SCHEMA: &str = r#"{"type": "record", "name": "Order", "fields": [
     {"name": "id", "type": "long"}, {"name": "email", "type": "string"}, {"name": "cents", "type": "long"}]}"#;
 
@@ -84,8 +87,8 @@ impl Service {
     /// Writes an invoice for each order, until `handle` or the cluster fails. The next run begins with the order that has failed.
     pub async fn bill(&self, mut handle: impl FnMut(&Order) -> Result<Invoice, Error>) -> Result<(), Error> {
         let (registry, topic) = (self.client.schemas(), self.name("invoices"));
-        let (orders, invoices) =
-            (registry.for_topic(&self.name("orders")).await?, registry.for_topic(&topic).await?);
+        let orders = registry.for_topic_version(&self.name("orders"), SCHEMA_VERSION).await?;
+        let invoices = registry.for_topic_version(&topic, SCHEMA_VERSION).await?;
         let producer = self.client.producer().build().await?;
         let mut consumer = self
             .client
@@ -112,7 +115,8 @@ impl Service {
         &self,
         mut send: impl FnMut(&Invoice) -> Result<(), SendError>,
     ) -> Result<(), Error> {
-        let invoices = self.client.schemas().for_topic(&self.name("invoices")).await?;
+        let invoices =
+            self.client.schemas().for_topic_version(&self.name("invoices"), SCHEMA_VERSION).await?;
         let receiver = self.client.queue_receiver(self.name("mail")).build().await?;
         loop {
             let message = receiver.next().await?;

@@ -3,15 +3,23 @@
 use caudal_client::{Client, Error, NewHeader, NewRecord, Producer, Record};
 use orders::SendError;
 
+async fn concurrently(
+    client: Client,
+    charge: impl AsyncFn(&Client, Record) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut consumer = client.consumer().group("billing").subscribe(["checkouts"]).build().await?;
+    let outcome = consumer.handle_concurrently(16, |record| charge(&client, record)).await;
+    outcome.and(consumer.close().await)
+}
+
 async fn typed_records(client: Client, producer: Producer, record: Record) -> Result<i64, Error> {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Order {
         id: i64,
-        #[serde(default)]
         note: Option<String>,
     }
 
-    let orders = client.schemas().for_topic("orders").await?;
+    let orders = client.schemas().for_topic_version("orders", 1).await?;
     let value = orders.encode(&Order { id: 17, note: None })?;
     producer.send(NewRecord::to("orders").value(&value)).await?.await?;
     let order: Order = orders.decode(&record).await?;
