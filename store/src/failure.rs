@@ -55,6 +55,10 @@ impl Failure {
             (404, "NoSuchBucket" | "ContainerNotFound") => Failure::NoBucket { host },
             (404, _) => Failure::NoObject { host },
             (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken") => Failure::Denied { host, response },
+            // Another write to the object is in progress, and may still fail.
+            (409, "ConditionalRequestConflict" | "OperationAborted") => {
+                Failure::Unavailable { host, cause: response }
+            }
             (304 | 409 | 412, _) => Failure::Conflict { response },
             (408 | 429 | 500 | 502..=504, _) | (_, "RequestTimeout") => {
                 Failure::Unavailable { host, cause: response }

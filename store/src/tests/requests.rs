@@ -112,3 +112,17 @@ fn a_truncated_listing_is_an_error_that_a_longer_timeout_does_not_prevent() {
         responder.join().unwrap();
     }
 }
+
+#[test]
+fn a_write_that_conflicts_with_an_unfinished_one_is_repeated() {
+    for code in ["ConditionalRequestConflict", "OperationAborted"] {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let file = open(URLS[0], &server, PATIENCE, &[]).unwrap().join("file");
+        let responder = std::thread::spawn(move || {
+            exchange(&server, 409, &format!("<Code>{code}</Code>"), 0);
+            exchange(&server, 200, "", 0)
+        });
+        file.write_new("text".into()).unwrap();
+        assert!(responder.join().unwrap().contains(&"if-none-match: *".to_owned()), "{code}");
+    }
+}
