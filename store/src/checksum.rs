@@ -2,7 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use caudal_proto::checksum::crc32c;
+use bytes::Bytes;
+use caudal_proto::checksum::crc32c_append;
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use md5::{Digest, Md5};
@@ -22,15 +23,17 @@ pub(crate) enum Checksum {
 }
 
 impl Checksum {
-    pub(crate) async fn add(&self, request: &mut HttpRequest, body: &[u8]) -> object_store::Result<()> {
+    pub(crate) async fn add(&self, request: &mut HttpRequest, body: &[Bytes]) -> object_store::Result<()> {
         match self {
             Checksum::S3 => {}
             Checksum::Google => {
-                request.headers_mut().insert("x-goog-hash", value("crc32c=", &crc32c(body).to_be_bytes()));
+                let crc = body.iter().fold(0, |crc, part| crc32c_append(crc, part));
+                request.headers_mut().insert("x-goog-hash", value("crc32c=", &crc.to_be_bytes()));
             }
             Checksum::Azure { account, credentials } => {
                 let headers = request.headers_mut();
-                headers.insert("content-md5", value("", &Md5::digest(body)));
+                let digest = body.iter().fold(Md5::new(), Md5::chain_update).finalize();
+                headers.insert("content-md5", value("", &digest));
                 // Unlike a token, an account key signs that header.
                 if headers.get(AUTHORIZATION).is_some_and(|it| it.as_bytes().starts_with(b"SharedKey ")) {
                     headers.remove(AUTHORIZATION);

@@ -30,7 +30,7 @@ pub(crate) enum Failure {
     )]
     Unencrypted { host: String, prefix: &'static str },
     #[error("{host} denied access ({response}): check the credentials and their permissions for the bucket")]
-    Denied { host: String, response: String },
+    Denied { host: String, response: String, may_renew: bool },
     #[error("the bucket does not exist at {host}: check its name, or create it")]
     NoBucket { host: String },
     #[error("the object does not exist")]
@@ -54,7 +54,9 @@ impl Failure {
             ) => Failure::Corrupted { host, response },
             (404, "NoSuchBucket" | "ContainerNotFound") => Failure::NoBucket { host },
             (404, _) => Failure::NoObject { host },
-            (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken") => Failure::Denied { host, response },
+            (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken") => {
+                Failure::Denied { host, response, may_renew: status == StatusCode::BAD_REQUEST }
+            }
             // Another write to the object is in progress, and may still fail.
             (409, "ConditionalRequestConflict" | "OperationAborted") => {
                 Failure::Unavailable { host, cause: response }
@@ -91,6 +93,16 @@ impl Failure {
         }
     }
 
+    /// Says why an unavailable host was contacted, because the user may never have named it.
+    pub(crate) fn during_authentication(self) -> Failure {
+        match self {
+            Failure::Unavailable { host, cause } => {
+                Failure::Unavailable { host, cause: format!("cannot get credentials from it: {cause}") }
+            }
+            other => other,
+        }
+    }
+
     pub(crate) fn timeout(host: &str) -> Failure {
         Failure::Unavailable { host: host.to_owned(), cause: "timed out".to_owned() }
     }
@@ -106,6 +118,11 @@ fn error_code(status: StatusCode, body: &[u8]) -> String {
 /// Whether a bucket was unreachable, overloaded or too slow, so that a longer timeout may help.
 pub fn is_outage(error: &io::Error) -> bool {
     matches!(root_cause(error).downcast_ref(), Some(Failure::Unavailable { .. }))
+}
+
+/// Whether a bucket has denied access, for another reason than temporary credentials that may be renewed.
+pub fn is_denied(error: &io::Error) -> bool {
+    matches!(root_cause(error).downcast_ref(), Some(Failure::Denied { may_renew: false, .. }))
 }
 
 impl From<Failure> for HttpError {
@@ -134,8 +151,8 @@ impl From<Failure> for io::Error {
     }
 }
 
-/// The error of a request for an object.
-pub(crate) fn of_object(error: object_store::Error) -> io::Error {
+/// The error of a request for an object, without secrets.
+pub fn of_object(error: object_store::Error) -> io::Error {
     let cause = root_cause(&error);
     match (cause.downcast_ref::<Failure>(), &error) {
         (Some(failure), _) => failure.clone().into(),
@@ -146,7 +163,7 @@ pub(crate) fn of_object(error: object_store::Error) -> io::Error {
 }
 
 /// The error of a listing. A missing bucket must not be taken for an empty one.
-pub(crate) fn of_listing(error: object_store::Error) -> io::Error {
+pub fn of_listing(error: object_store::Error) -> io::Error {
     match root_cause(&error).downcast_ref() {
         Some(Failure::NoObject { host }) => Failure::NoBucket { host: host.clone() }.into(),
         _ => of_object(error),

@@ -2,6 +2,7 @@
 //!
 //! A [`Location`] is used like a path. Its methods block and return I/O errors, none of which contains credentials. A file is
 //! visible only once it is complete and durable. A bucket must show every completed write in its listings.
+//! Asynchronous code gets a client with the same settings and transport from [`Settings::connect`].
 
 mod bucket;
 mod buffers;
@@ -14,17 +15,19 @@ mod limits;
 mod location;
 mod options;
 mod providers;
+mod proxy;
 mod shared;
+mod tls;
 mod transport;
 mod upload;
 mod url;
 
 pub use directory::UNFINISHED;
-pub use failure::is_outage;
+pub use failure::{is_denied, is_outage, of_listing, of_object};
 pub use file::{NewFile, OpenFile};
 pub use location::{Entry, Location, PLACEHOLDER};
 pub use options::{check_url, option_problem};
-pub use providers::{OpenError, Settings};
+pub use providers::{Access, OpenError, Settings};
 pub use url::url_scheme;
 
 #[cfg(test)]

@@ -161,6 +161,10 @@ fn open(
     timeout: Duration,
     more: &[(&str, &str)],
 ) -> Result<Location, OpenError> {
+    Location::open(Path::new(url), &settings(server, timeout, more))
+}
+
+fn settings(server: &TcpListener, timeout: Duration, more: &[(&str, &str)]) -> Settings {
     let endpoint = format!("http://{}", server.local_addr().unwrap());
     let signature = format!("sig={SECRET}");
     let variables = [
@@ -178,10 +182,7 @@ fn open(
     ];
     let variables =
         variables.iter().filter(|(name, _)| more.iter().all(|(other, _)| name != other)).chain(more);
-    Location::open(
-        Path::new(url),
-        &Settings::new(variables.map(|&(name, it)| (name.into(), it.into())), timeout),
-    )
+    Settings::new(variables.map(|&(name, it)| (name.into(), it.into())), timeout)
 }
 
 /// Responds with an error that repeats the request, as S3 does for a wrong signature.

@@ -4,14 +4,13 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use caudal_proto::tls::RootVerifier;
-use http::{Method, Request};
+use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};
 use hyper::body::Incoming;
 use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector as TcpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::client::proxy::matcher::Matcher;
 use hyper_util::rt::TokioExecutor;
 use object_store::client::{
@@ -25,20 +24,25 @@ use tokio_stream::StreamExt;
 use crate::checksum::Checksum;
 use crate::failure::Failure;
 use crate::limits::ERROR_BYTES_MAX;
+use crate::providers::is_true;
+use crate::proxy::{self, Sent};
 use crate::upload::{Upload, unless_stalled};
 use crate::url::Provider;
-use crate::{OpenError, Settings};
+use crate::{OpenError, Settings, tls};
+
+type Connector = HttpsConnector<TcpConnector>;
 
 /// Sends requests. Every response other than a success becomes a [`Failure`].
 #[derive(Clone)]
 pub(crate) struct Transport {
     tls: Arc<rustls::ClientConfig>,
-    direct: Client<HttpsConnector<TcpConnector>, Upload>,
+    direct: Client<Connector, Upload>,
     proxy: Arc<Matcher>,
-    proxied: OnceLock<Client<HttpsConnector<Tunnel<TcpConnector>>, Upload>>,
+    proxied: OnceLock<Client<HttpsConnector<Tunnel<Connector>>, Upload>>,
     timeout: Duration,
     provider: Provider,
     allows_http: bool,
+    allows_imds_v1: bool,
     peer: Peer,
 }
 
@@ -52,29 +56,16 @@ enum Peer {
 impl Transport {
     /// A transport for the services that issue credentials.
     pub(crate) fn new(settings: &Settings, provider: Provider) -> Result<Transport, OpenError> {
-        let roots = match settings.get("AWS_CA_BUNDLE").filter(|_| provider == Provider::S3) {
-            Some(path) => {
-                let roots =
-                    std::fs::read_to_string(path).ok().and_then(|pem| RootVerifier::from_pem(&pem).ok());
-                let problem = "does not name a readable file of PEM certificates";
-                roots.ok_or_else(|| OpenError::Variable { name: "AWS_CA_BUNDLE".to_owned(), problem })?
-            }
-            None => RootVerifier::system(),
-        };
-        let tls = Arc::new(roots.client_builder().with_no_client_auth());
-        let variable =
-            |name: &str| settings.get(name).or(settings.get(&name.to_lowercase())).unwrap_or_default();
+        let tls = Arc::new(tls::configure(settings, provider)?);
         Ok(Transport {
-            direct: Client::builder(TokioExecutor::new())
-                .build(HttpsConnector::from((tcp(), Arc::clone(&tls)))),
+            direct: Client::builder(TokioExecutor::new()).build(connector(&tls)),
             tls,
-            proxy: Arc::new(
-                Matcher::builder().https(variable("HTTPS_PROXY")).no(variable("NO_PROXY")).build(),
-            ),
+            proxy: Arc::new(proxy::matcher(settings, provider)),
             proxied: OnceLock::new(),
             timeout: settings.timeout,
             provider,
             allows_http: false,
+            allows_imds_v1: settings.get("AWS_IMDSV1_FALLBACK").is_some_and(is_true),
             peer: Peer::Credentials,
         })
     }
@@ -84,16 +75,28 @@ impl Transport {
         Transport { peer: Peer::Bucket(checksum), ..self.clone() }
     }
 
-    fn send(&self, request: Request<Upload>) -> ResponseFuture {
-        let Some(proxy) = self.proxy.intercept(request.uri()) else { return self.direct.request(request) };
+    async fn send(&self, request: Request<Upload>) -> Sent {
+        let Some(proxy) = self.proxy.intercept(request.uri()) else {
+            return Ok(self.direct.request(request).await?);
+        };
+        if request.uri().scheme_str() == Some("http") && proxy.uri().scheme_str() == Some("http") {
+            return proxy::forward(&proxy, request).await;
+        }
         let client = self.proxied.get_or_init(|| {
-            let mut tunnel = Tunnel::new(proxy.uri().clone(), tcp());
+            let mut tunnel = Tunnel::new(proxy.uri().clone(), connector(&self.tls));
             if let Some(credentials) = proxy.basic_auth() {
                 tunnel = tunnel.with_auth(credentials.clone());
             }
             Client::builder(TokioExecutor::new()).build(HttpsConnector::from((tunnel, Arc::clone(&self.tls))))
         });
-        client.request(request)
+        Ok(client.request(request).await?)
+    }
+
+    fn unreachable(&self, failure: Failure) -> Failure {
+        match self.peer {
+            Peer::Credentials => failure.during_authentication(),
+            Peer::Bucket(_) => failure,
+        }
     }
 
     /// A body that fails if it makes no progress within the timeout.
@@ -106,17 +109,17 @@ impl Transport {
     }
 }
 
-fn tcp() -> TcpConnector {
+fn connector(tls: &Arc<rustls::ClientConfig>) -> Connector {
     let mut connector = TcpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
-    connector
+    HttpsConnector::from((connector, Arc::clone(tls)))
 }
 
 impl HttpConnector for Transport {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp).unwrap_or_default();
-        let allows_http = allows_http.eq_ignore_ascii_case("true") || allows_http == "1";
+        let allows_http =
+            options.get_config_value(&ClientConfigKey::AllowHttp).is_some_and(|it| is_true(&it));
         Ok(HttpClient::new(Transport { allows_http, ..self.clone() }))
     }
 }
@@ -129,8 +132,15 @@ impl HttpService for Transport {
         if request.uri().scheme_str() != Some("https") && !self.allows_http {
             return Err(Failure::Unencrypted { host, prefix: self.provider.prefix() }.into());
         }
-        // A body has one part, so this copies nothing.
-        let body = BodyExt::collect(request.body().clone()).await?.to_bytes();
+        let may_fall_back = self.allows_imds_v1
+            && matches!(self.peer, Peer::Credentials)
+            && request.uri().path() == "/latest/api/token";
+        // The parts are not joined, which would double the memory of a large file.
+        let mut frames = request.body().clone();
+        let mut body = Vec::new();
+        while let Some(frame) = frames.frame().await {
+            body.extend(frame?.into_data());
+        }
         if let Peer::Bucket(checksum) = &self.peer
             && request.method() == Method::PUT
         {
@@ -138,10 +148,11 @@ impl HttpService for Transport {
             added.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         }
         let response = unless_stalled(body, self.timeout, |body| self.send(request.map(|_| body))).await;
-        let response = response.ok_or_else(|| Failure::timeout(&host))?;
-        let response = response.map_err(|error| Failure::of_connection(&host, &error))?;
+        let response = response.ok_or_else(|| self.unreachable(Failure::timeout(&host)))?;
+        let response = response.map_err(|error| self.unreachable(Failure::of_connection(&host, &*error)))?;
         let status = response.status();
-        if status.is_success() {
+        // `object_store` must see this status to continue without a token.
+        if status.is_success() || (may_fall_back && status == StatusCode::FORBIDDEN) {
             return Ok(response.map(|body| self.watched(body, host)));
         }
         let body =

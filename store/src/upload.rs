@@ -1,5 +1,6 @@
 //! The body of a request, and how long the response to it is awaited.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -14,20 +15,23 @@ use crate::limits::{UPLOAD_BUFFERED_BYTES, UPLOAD_BYTES_PER_SECOND_MIN, UPLOAD_F
 
 /// A body that reports each frame that the connection takes.
 pub(crate) struct Upload {
-    rest: Bytes,
+    /// None of the parts is empty.
+    rest: VecDeque<Bytes>,
     progress: Arc<Notify>,
 }
 
 /// Sends a request with this body. `None` if it stalls: a slow upload may take any time, as long as it makes progress.
 pub(crate) async fn unless_stalled<F: Future>(
-    body: Bytes,
+    body: Vec<Bytes>,
     timeout: Duration,
     send: impl FnOnce(Upload) -> F,
 ) -> Option<F::Output> {
-    let buffered = UPLOAD_BUFFERED_BYTES.min(body.len() as u64);
-    let patience = timeout + Duration::from_secs(buffered / UPLOAD_BYTES_PER_SECOND_MIN);
     let progress = Arc::new(Notify::new());
-    let mut response = pin!(send(Upload { rest: body, progress: Arc::clone(&progress) }));
+    let rest = body.into_iter().filter(|part| !part.is_empty()).collect();
+    let upload = Upload { rest, progress: Arc::clone(&progress) };
+    let buffered = UPLOAD_BUFFERED_BYTES.min(upload.size_hint().lower());
+    let patience = timeout + Duration::from_secs(buffered / UPLOAD_BYTES_PER_SECOND_MIN);
+    let mut response = pin!(send(upload));
     loop {
         tokio::select! {
             biased;
@@ -47,8 +51,11 @@ impl Body for Upload {
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         self.progress.notify_one();
-        let length = self.rest.len().min(UPLOAD_FRAME_BYTES);
-        Poll::Ready((length > 0).then(|| Ok(Frame::data(self.rest.split_to(length)))))
+        let Some(mut part) = self.rest.pop_front() else { return Poll::Ready(None) };
+        if part.len() > UPLOAD_FRAME_BYTES {
+            self.rest.push_front(part.split_off(UPLOAD_FRAME_BYTES));
+        }
+        Poll::Ready(Some(Ok(Frame::data(part))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -56,7 +63,7 @@ impl Body for Upload {
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.rest.len() as u64)
+        SizeHint::with_exact(self.rest.iter().map(|part| part.len() as u64).sum())
     }
 }
 
@@ -70,7 +77,8 @@ mod tests {
     async fn an_upload_fails_after_about_a_minute_without_progress_whatever_its_size() {
         let body = Bytes::from(vec![7; 32 << 20]);
         for (pause_seconds, expected) in [(73, Some(body.len())), (75, None)] {
-            let sent = unless_stalled(body.clone(), Duration::from_secs(10), async |mut upload| {
+            let parts = vec![body.slice(..5), Bytes::new(), body.slice(5..)];
+            let sent = unless_stalled(parts, Duration::from_secs(10), async |mut upload| {
                 let mut bytes = 0;
                 while let Some(frame) = upload.frame().await {
                     let frame = frame.unwrap().into_data().unwrap();

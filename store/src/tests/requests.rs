@@ -59,7 +59,7 @@ fn amazon_also_gets_the_checksum_header_that_object_lock_requires() {
         let variables = [(name, value), ("AWS_ACCESS_KEY_ID", SECRET), ("AWS_SECRET_ACCESS_KEY", SECRET)];
         let settings =
             Settings::new(variables.into_iter().map(|(name, it)| (name.into(), it.into())), PATIENCE);
-        let checksum = settings.s3().unwrap().get_config_value(&AmazonS3ConfigKey::Checksum);
+        let checksum = settings.s3(false).unwrap().get_config_value(&AmazonS3ConfigKey::Checksum);
         assert_eq!(checksum.is_some(), expected, "{value}");
     }
 }
@@ -124,5 +124,45 @@ fn a_write_that_conflicts_with_an_unfinished_one_is_repeated() {
         });
         file.write_new("text".into()).unwrap();
         assert!(responder.join().unwrap().contains(&"if-none-match: *".to_owned()), "{code}");
+    }
+}
+
+#[tokio::test]
+async fn the_checksum_of_an_upload_covers_all_its_parts() {
+    use object_store::ObjectStoreExt;
+    for (url, access, header) in [
+        (URLS[1], Access::Google(None), "x-goog-hash: crc32c=4waSgw=="),
+        (
+            "abfss://bucket@account.dfs.core.windows.net",
+            Access::Azure(None),
+            "content-md5: JfnnlDI7RTiF9RgfG2JNCw==",
+        ),
+    ] {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = settings(&server, PATIENCE, &[]).connect(url, access).unwrap();
+        let responder = std::thread::spawn(move || exchange(&server, 200, "", 0));
+        let parts = ["1234", "", "56789"].into_iter().map(bytes::Bytes::from);
+        client.put(&"file".into(), parts.collect()).await.unwrap();
+        assert!(responder.join().unwrap().contains(&header.to_owned()), "{url}");
+    }
+}
+
+/// The server is both the proxy and the endpoint. Only a proxy receives an absolute URL.
+#[test]
+fn the_proxy_variables_of_the_library_apply_only_on_request() {
+    for name in ["AWS_PROXY_URL", "http_proxy", "ALL_PROXY"] {
+        for is_requested in [false, true] {
+            let server = TcpListener::bind("127.0.0.1:0").unwrap();
+            let proxy = format!("http://user:password@{}", server.local_addr().unwrap());
+            let mut settings = settings(&server, PATIENCE, &[(name, &proxy)]);
+            if is_requested {
+                settings = settings.with_library_defaults();
+            }
+            let responder = std::thread::spawn(move || exchange(&server, 200, "", 0));
+            Location::open(Path::new(URLS[0]), &settings).unwrap().write("text".into()).unwrap();
+            let lines = responder.join().unwrap();
+            assert_eq!(lines[0].starts_with("PUT http://"), is_requested, "{name}");
+            assert_eq!(lines.iter().any(|line| line.starts_with("proxy-authorization")), is_requested);
+        }
     }
 }
