@@ -60,7 +60,12 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "lake" | "lake/decode" | "lake/table" => {
             matches!(
                 other,
-                "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-schema" | "caudal-stamp"
+                "caudal-proto"
+                    | "caudal-client"
+                    | "caudal-display"
+                    | "caudal-schema"
+                    | "caudal-stamp"
+                    | "caudal-store"
             ) || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),

@@ -121,10 +121,10 @@ impl Error {
 
     /// The exit code, with the same meaning as for `caudal`.
     pub(crate) fn exit_code(&self) -> u8 {
-        use caudal_lake_table::Error::{Destination, TableName};
+        use caudal_lake_table::Error::{Bucket, Destination, TableName};
         match self {
             Error::Broker(error) if matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut) => 3,
-            Error::Table(Destination { .. } | TableName { .. }) => 2,
+            Error::Table(Bucket { .. } | Destination { .. } | TableName { .. }) => 2,
             Error::ErrorsRemain { .. } => PARTLY_DONE,
             _ => 1,
         }

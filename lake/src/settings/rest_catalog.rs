@@ -126,7 +126,7 @@ impl RestCatalog {
                 .or_else(|| environment("AWS_DEFAULT_REGION"));
             let region =
                 region.ok_or_else(|| Failure::usage("--sigv4 needs --sigv4-region, or AWS_REGION"))?;
-            credentials = Credentials::SigV4 { service, region };
+            credentials = Credentials::SigV4 { service, region: region.trim().to_owned() };
         } else if self.sigv4_region.is_some() {
             return Err(Failure::usage("--sigv4-region needs --sigv4"));
         }

@@ -1,5 +1,7 @@
 //! The errors of this crate.
 
+use std::io;
+
 use crate::rest::CatalogError;
 use crate::table::Seal;
 
@@ -12,8 +14,10 @@ pub enum Error {
          gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"
     )]
     Destination { to: String, reason: String },
-    #[error("cannot {action} {url}: {}", without_request(.source))]
-    Store { action: &'static str, url: String, source: Box<object_store::Error> },
+    #[error("cannot open {url}: {source}")]
+    Bucket { url: String, source: caudal_store::OpenError },
+    #[error("cannot {action} {url}: {source}")]
+    Store { action: &'static str, url: String, source: io::Error, is_retriable: bool },
     #[error(
         "the store at {url} ignores conditional writes (If-None-Match), so concurrent commits would lose records; use a \
          store that supports them"
@@ -102,11 +106,6 @@ pub enum Error {
     Parquet(#[from] parquet::errors::ParquetError),
 }
 
-/// After its message, an error of S3 may quote the request with its session token.
-fn without_request(error: &object_store::Error) -> String {
-    error.to_string().split_inclusive("</Message>").next().unwrap_or_default().to_owned()
-}
-
 fn shell_word(text: &str) -> String {
     let is_plain = text.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
@@ -121,11 +120,8 @@ fn mode_advice(holds: &str, wanted: &str) -> Option<String> {
 impl Error {
     /// Whether the same operation may succeed later.
     pub fn is_retriable(&self) -> bool {
-        use object_store::Error::{Generic, JoinError};
         match self {
-            Error::Store { source, .. } => {
-                matches!(**source, Generic { .. } | JoinError { .. }) || self.is_not_found()
-            }
+            Error::Store { is_retriable, .. } => *is_retriable,
             Error::Catalog { source, .. } => source.is_retriable(),
             Error::Clock { .. } => true,
             _ => false,
@@ -134,7 +130,7 @@ impl Error {
 
     /// A file is missing. Usually another writer has replaced and deleted it.
     pub(crate) fn is_not_found(&self) -> bool {
-        matches!(self, Error::Store { source, .. } if matches!(**source, object_store::Error::NotFound { .. }))
+        matches!(self, Error::Store { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
     pub(crate) fn damaged(url: &str, reason: impl ToString) -> Error {

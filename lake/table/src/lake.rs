@@ -32,7 +32,7 @@ impl Lake {
     /// Opens a directory or a URL, and writes nothing. Object stores are configured by their environment variables.
     ///
     /// # Errors
-    /// [`Error::Destination`] if `to` is not supported, or if the store's configuration is invalid.
+    /// [`Error::Destination`] if `to` is not supported, or [`Error::Bucket`] if the store's configuration is invalid.
     pub fn open(to: &str) -> Result<Lake, Error> {
         Store::open(to).map(Lake::at)
     }

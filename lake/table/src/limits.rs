@@ -69,16 +69,8 @@ pub(crate) const VERSION_PROBES_MAX: u64 = 8;
 pub(crate) const CONFLICT_PAUSE_MS: u64 = 20;
 /// Iceberg rejects metadata whose timestamps go back by more than this.
 pub(crate) const CLOCK_SKEW_MS: i64 = 60_000;
-/// A request to an object store is retried for this long.
-pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// A request to an object store is retried this often.
-pub(crate) const RETRIES: usize = 5;
-/// From this size on, the timeout of a transfer depends on its size. Smaller ones have the 30 s of `object_store`.
-pub(crate) const BULK_BYTES: u64 = 256 * 1024;
-/// Such a transfer may take this long, in addition to the time for its bytes.
-pub(crate) const BULK_TIMEOUT: Duration = Duration::from_secs(60);
-/// The slowest transfer that does not time out: 256 kbit/s.
-pub(crate) const BULK_BYTES_PER_SECOND: u64 = 32_000;
+/// A request to an object store is retried, or awaited without progress, for this long.
+pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request to a catalog fails when nothing has arrived for this long.
 pub(crate) const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);

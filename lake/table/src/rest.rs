@@ -23,6 +23,7 @@ pub(crate) use self::sigv4::is_aws_name;
 use crate::error::Error;
 use crate::lake::is_table_name;
 use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};
+use crate::store::open::environment;
 use crate::version::Version;
 use auth::Session;
 pub use auth::{Credentials, Secret};
@@ -91,6 +92,9 @@ impl Catalog {
             return Err(invalid(format!("{:?} is not a valid namespace; {rule}", options.namespace)));
         }
         options.url.truncate(options.url.trim_end_matches('/').len());
+        if matches!(options.credentials, Credentials::SigV4 { .. }) && options.ca_file.is_none() {
+            options.ca_file = environment().get("AWS_CA_BUNDLE").map(PathBuf::from);
+        }
         let session = Session::new(&options).map_err(invalid)?;
         let description = format!("namespace {} of the catalog {}", options.namespace, options.url);
         Ok(Catalog { options, description, session, routes: OnceCell::new(), configs: Mutex::default() })

@@ -3,9 +3,9 @@
 pub(crate) mod open;
 mod vended;
 
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -14,7 +14,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload}
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::limits::{BULK_BYTES, BULK_BYTES_PER_SECOND, BULK_TIMEOUT, REQUESTS};
+use crate::limits::REQUESTS;
 
 /// Precedes the table's UUID in the names of the files of a table in a catalog.
 const OWNER_MARK: &str = "-of-";
@@ -23,8 +23,6 @@ const OWNER_MARK: &str = "-of-";
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
-    /// A client for large transfers. The timeout of the other one does not depend on the size.
-    bulk: Option<Arc<dyn ObjectStore>>,
     prefix: Path,
     url: String,
     /// The table whose files are written, if it is in a catalog.
@@ -39,7 +37,7 @@ pub(crate) struct Listed {
 
 impl Store {
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, prefix: Path, url: &str) -> Store {
-        Store { objects, bulk: None, owner: None, prefix, url: url.trim_end_matches('/').to_owned() }
+        Store { objects, owner: None, prefix, url: url.trim_end_matches('/').to_owned() }
     }
 
     /// A subdirectory, whose name needs no escaping.
@@ -121,16 +119,7 @@ impl Store {
     }
 
     pub(crate) async fn get_ranges(&self, url: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
-        let (objects, timeout) = self.client(ranges.iter().map(|range| range.end - range.start).sum());
-        within(timeout, objects.get_ranges(&self.path(url)?, ranges)).await.map_err(failed("read", url))
-    }
-
-    /// The client for a transfer of this size, and the timeout unless the client has its own.
-    fn client(&self, bytes: u64) -> (&Arc<dyn ObjectStore>, Option<Duration>) {
-        match self.bulk.as_ref().filter(|_| bytes >= BULK_BYTES) {
-            Some(bulk) => (bulk, Some(BULK_TIMEOUT + Duration::from_secs(bytes / BULK_BYTES_PER_SECOND))),
-            None => (&self.objects, None),
-        }
+        self.objects.get_ranges(&self.path(url)?, ranges).await.map_err(failed("read", url))
     }
 
     /// The size of a file; `None` if it does not exist.
@@ -140,20 +129,16 @@ impl Store {
     }
 
     pub(crate) async fn put(&self, url: &str, content: impl Into<PutPayload>) -> Result<(), Error> {
-        let content: PutPayload = content.into();
-        let (objects, timeout) = self.client(content.content_length() as u64);
-        within(timeout, objects.put(&self.path(url)?, content)).await.map(drop).map_err(failed("write", url))
+        self.objects.put(&self.path(url)?, content.into()).await.map(drop).map_err(failed("write", url))
     }
 
     /// Writes a file unless it exists. Returns whether the store has confirmed the write.
     pub(crate) async fn create(&self, url: &str, content: Bytes) -> Result<bool, Error> {
-        let (objects, timeout) = self.client(content.len() as u64);
-        match within(timeout, objects.put_opts(&self.path(url)?, content.into(), PutMode::Create.into()))
-            .await
-        {
+        let response = self.objects.put_opts(&self.path(url)?, content.into(), PutMode::Create.into()).await;
+        match response.map_err(failed("write", url)) {
             Ok(_) => Ok(true),
-            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-            Err(error) => Err(failed("write", url)(error)),
+            Err(Error::Store { source, .. }) if source.kind() == ErrorKind::AlreadyExists => Ok(false),
+            Err(error) => Err(error),
         }
     }
 
@@ -184,26 +169,15 @@ impl Store {
             .map_ok(listed)
             .try_collect()
             .await
-            .map_err(failed("list", &self.url))
+            .map_err(listing_failed(&self.url))
     }
 
     /// The names of the subdirectories.
     pub(crate) async fn directories(&self) -> Result<Vec<String>, Error> {
         let listing = self.objects.list_with_delimiter(Some(&self.prefix)).await;
-        let prefixes = listing.map_err(failed("list", &self.url))?.common_prefixes;
+        let prefixes = listing.map_err(listing_failed(&self.url))?.common_prefixes;
         Ok(prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
-}
-
-async fn within<T>(
-    timeout: Option<Duration>,
-    request: impl Future<Output = object_store::Result<T>>,
-) -> object_store::Result<T> {
-    let Some(timeout) = timeout else { return request.await };
-    tokio::time::timeout(timeout, request).await.unwrap_or_else(|_| {
-        let source = format!("the transfer did not finish within {} s", timeout.as_secs()).into();
-        Err(object_store::Error::Generic { store: "timeout", source })
-    })
 }
 
 /// Turns the error for a missing file into `None`.
@@ -226,5 +200,22 @@ fn without_scheme(url: &str) -> &str {
 }
 
 fn failed(action: &'static str, url: &str) -> impl FnOnce(object_store::Error) -> Error {
-    move |source| Error::Store { action, url: url.to_owned(), source: Box::new(source) }
+    move |error| store_error(action, url, error, caudal_store::of_object)
+}
+
+fn listing_failed(url: &str) -> impl FnOnce(object_store::Error) -> Error {
+    move |error| store_error("list", url, error, caudal_store::of_listing)
+}
+
+fn store_error(
+    action: &'static str,
+    url: &str,
+    error: object_store::Error,
+    convert: fn(object_store::Error) -> io::Error,
+) -> Error {
+    use object_store::Error::{Generic, JoinError, NotFound};
+    let may_pass = matches!(error, Generic { .. } | JoinError { .. } | NotFound { .. });
+    let source = convert(error);
+    let is_retriable = may_pass && !caudal_store::is_denied(&source);
+    Error::Store { action, url: url.to_owned(), source, is_retriable }
 }

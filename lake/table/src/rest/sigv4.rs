@@ -1,11 +1,12 @@
 //! Signs requests to a catalog with AWS Signature Version 4.
 
-use object_store::aws::{AmazonS3Builder, AwsAuthorizer, AwsCredentialProvider};
+use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::HttpRequest;
 use reqwest::{Body, Request};
 
 use super::auth::is_word;
 use super::http::CatalogError;
+use crate::store::open::environment;
 
 #[derive(Debug)]
 pub(super) struct Signer {
@@ -20,14 +21,13 @@ impl Signer {
         if let Some(name) = [service, region].into_iter().find(|name| !is_aws_name(name)) {
             return Err(format!("{name:?} is not the name of an AWS service or region"));
         }
-        let store = AmazonS3Builder::from_env().with_region(region).with_bucket_name("unused").build();
-        let credentials = store.map_err(|error| error.to_string())?.credentials().clone();
+        let credentials = environment().aws_credentials(region).map_err(|error| error.to_string())?;
         Ok(Signer { credentials, service: service.to_owned(), region: region.to_owned() })
     }
 
     /// Returns the session token that the request now contains.
     pub(super) async fn sign(&self, request: &mut Request) -> Result<Option<String>, CatalogError> {
-        let failed = |error: object_store::Error| CatalogError::Signature { cause: error.to_string() };
+        let failed = |error| CatalogError::Signature { cause: caudal_store::of_object(error).to_string() };
         let credential = self.credentials.get_credential().await.map_err(failed)?;
         // The library would panic.
         if !credential.token.iter().chain([&credential.key_id]).all(|text| text.is_empty() || is_word(text)) {

@@ -4,29 +4,26 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
-use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
+use caudal_store::{Access, Settings};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 use url::Url;
 
 use super::vended::{Vended, bearer, configure_s3, shared_access_signature};
 use super::{Store, without_scheme};
 use crate::error::Error;
-use crate::limits::{RETRIES, RETRY_TIMEOUT};
+use crate::limits::STORE_TIMEOUT;
 use crate::table::Entry;
 
-/// The timeout of the client for large transfers. `Store` gives each of them a shorter one.
-const LONG_TIMEOUT: &str = "1day";
+const AZURE_ACCOUNT: &str = "AZURE_STORAGE_ACCOUNT_NAME";
 
 type Reason = Box<dyn std::error::Error>;
 
 impl Store {
     /// Opens a destination that the user has named.
     pub(crate) fn open(to: &str) -> Result<Store, Error> {
-        let store = if to.contains("://") { open_url(to, None) } else { open_directory(to.as_ref()) };
+        let store =
+            if to.contains("://") { open_url(to, None, environment()) } else { open_directory(to.as_ref()) };
         store.map_err(invalid(to))
     }
 
@@ -42,7 +39,7 @@ impl Store {
             Ok(prefix) if !self.is_local() && !has_settings => {
                 Ok(Store { prefix, url: location.to_owned(), ..self.clone() })
             }
-            _ => open_url(location, Some(entry)).map_err(invalid(location)),
+            _ => open_url(location, Some(entry), environment()).map_err(invalid(location)),
         }
     }
 }
@@ -54,7 +51,11 @@ fn invalid(to: &str) -> impl FnOnce(Reason) -> Error {
     }
 }
 
-fn open_url(to: &str, entry: Option<&Entry>) -> Result<Store, Reason> {
+pub(crate) fn environment() -> Settings {
+    Settings::from_environment(STORE_TIMEOUT).with_library_defaults()
+}
+
+pub(crate) fn open_url(to: &str, entry: Option<&Entry>, settings: Settings) -> Result<Store, Reason> {
     let url = Url::parse(to)?;
     if url.query().is_some() || url.fragment().is_some() || url.password().is_some() {
         return Err(
@@ -62,66 +63,46 @@ fn open_url(to: &str, entry: Option<&Entry>) -> Result<Store, Reason> {
                 .into(),
         );
     }
-    match url.scheme() {
-        "file" => open_directory(&url.to_file_path().map_err(|()| "a file URL begins with file:///")?),
-        "s3" | "s3a" => s3(configure_s3(AmazonS3Builder::from_env(), entry, &url)?, &url),
-        "gs" => {
-            let vended = Vended::requested(entry, &url, bearer)?.into_iter();
-            google(
-                vended
-                    .fold(GoogleCloudStorageBuilder::from_env(), |builder, of| builder.with_credentials(of)),
-                &url,
-            )
+    let (settings, access) = match url.scheme() {
+        "file" => {
+            return open_directory(&url.to_file_path().map_err(|()| "a file URL begins with file:///")?);
         }
-        "az" | "abfs" | "abfss" => {
-            let vended = Vended::requested(entry, &url, shared_access_signature)?.into_iter();
-            azure(
-                vended.fold(MicrosoftAzureBuilder::from_env(), |builder, of| builder.with_credentials(of)),
-                &url,
-            )
-        }
-        scheme => Err(format!("the scheme {scheme:?} is not supported").into()),
+        "s3" | "s3a" => configure_s3(settings, entry, &url)?,
+        "gs" => (settings, Access::Google(Vended::requested(entry, &url, bearer)?)),
+        "az" | "abfs" | "abfss" => (
+            with_account(settings, &url),
+            Access::Azure(Vended::requested(entry, &url, shared_access_signature)?),
+        ),
+        scheme => return Err(format!("the scheme {scheme:?} is not supported").into()),
+    };
+    // Engines disagree about whether the URLs in a table are percent-encoded.
+    if url.path().contains('%') {
+        return Err("the prefix contains spaces or other characters that need escaping".into());
+    }
+    let objects = settings.connect(url.as_str(), access);
+    let objects = objects.map_err(|source| Error::Bucket { url: to.to_owned(), source })?;
+    Ok(Store::new(objects, Path::parse(url.path())?, &standard_form(&url, &settings)))
+}
+
+/// The account in `abfss://CONTAINER@ACCOUNT.HOST` takes precedence over that of the environment.
+fn with_account(settings: Settings, url: &Url) -> Settings {
+    match url.host_str().and_then(|host| host.split_once('.')) {
+        Some((account, _)) => settings.with_options(&[(AZURE_ACCOUNT.to_owned(), account.to_owned())].into()),
+        None => settings,
     }
 }
 
-fn retry() -> RetryConfig {
-    RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() }
-}
-
-pub(crate) fn s3(builder: AmazonS3Builder, url: &Url) -> Result<Store, Reason> {
-    let builder = builder.with_url(url.as_str()).with_retry(retry());
-    let bulk = builder.clone().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), LONG_TIMEOUT);
-    remote(builder.build()?, bulk.build()?, url)
-}
-
-fn google(builder: GoogleCloudStorageBuilder, url: &Url) -> Result<Store, Reason> {
-    let builder = builder.with_url(url.as_str()).with_retry(retry());
-    let bulk = builder.clone().with_config(GoogleConfigKey::Client(ClientConfigKey::Timeout), LONG_TIMEOUT);
-    remote(builder.build()?, bulk.build()?, url)
-}
-
 /// Iceberg's libraries do not know the scheme `az`, so tables name their files in the form `abfss://CONTAINER@HOST/PATH`.
-pub(crate) fn azure(builder: MicrosoftAzureBuilder, url: &Url) -> Result<Store, Reason> {
-    let builder = builder.with_url(url.as_str()).with_retry(retry());
-    let bulk = builder.clone().with_config(AzureConfigKey::Client(ClientConfigKey::Timeout), LONG_TIMEOUT);
-    let (authority, path) = (url.authority(), url.path());
-    let standard = match builder.get_config_value(&AzureConfigKey::AccountName) {
+fn standard_form(url: &Url, settings: &Settings) -> String {
+    let authority = url.authority();
+    let path = url.path();
+    match settings.get(AZURE_ACCOUNT) {
         _ if url.scheme() != "az" => url.to_string(),
         Some(account) if url.username().is_empty() => {
             format!("abfss://{authority}@{account}.dfs.core.windows.net{path}")
         }
         _ => format!("abfss://{authority}{path}"),
-    };
-    remote(builder.build()?, bulk.build()?, &Url::parse(&standard)?)
-}
-
-fn remote<S: ObjectStore>(objects: S, bulk: S, url: &Url) -> Result<Store, Reason> {
-    // Engines disagree about whether the URLs in a table are percent-encoded.
-    if url.path().contains('%') {
-        return Err("the prefix contains spaces or other characters that need escaping".into());
     }
-    let store = Store::new(Arc::new(objects), Path::parse(url.path())?, url.as_str());
-    Ok(Store { bulk: Some(Arc::new(bulk)), ..store })
 }
 
 fn open_directory(directory: &std::path::Path) -> Result<Store, Reason> {

@@ -1,11 +1,13 @@
 //! Configures an object store with the settings and the vended credentials of a table in a catalog.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use caudal_store::{Access, Settings};
 use object_store::CredentialProvider;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use object_store::aws::AwsCredential;
 use object_store::azure::{AzureCredential, split_sas};
 use object_store::gcp::GcpCredential;
 use tokio::sync::Mutex;
@@ -16,6 +18,16 @@ use crate::error::Error;
 use crate::limits::VENDED_RETRY_MS;
 use crate::rest::{TableConfig, is_aws_name};
 use crate::table::Entry;
+
+/// Any of these variables means that the user has credentials for S3.
+const OWN_CREDENTIALS: [&str; 4] = [
+    "AWS_ACCESS_KEY_ID",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+];
+
+type Provider<T> = Arc<dyn CredentialProvider<Credential = T>>;
 
 /// Finds the credentials for a location.
 type Read<T> = fn(&TableConfig, &Url) -> Option<T>;
@@ -30,7 +42,7 @@ pub(super) struct Vended<T> {
     retry_ms: Mutex<i64>,
 }
 
-impl<T> Vended<T> {
+impl<T: Debug + Send + Sync + 'static> Vended<T> {
     fn new(entry: &Entry, location: &Url, read: Read<T>) -> Arc<Vended<T>> {
         Arc::new(Vended {
             entry: entry.clone(),
@@ -45,10 +57,10 @@ impl<T> Vended<T> {
         entry: Option<&Entry>,
         location: &Url,
         read: Read<T>,
-    ) -> Result<Option<Arc<Vended<T>>>, Error> {
+    ) -> Result<Option<Provider<T>>, Error> {
         let entry = entry.filter(|entry| entry.catalog.options.vended_credentials);
         let vended = entry.map(|entry| Vended::new(entry, location, read));
-        vended.map(|vended| vended.current().map(drop).map(|()| vended)).transpose()
+        vended.map(|vended| vended.current().map(drop).map(|()| vended as Provider<T>)).transpose()
     }
 
     fn current(&self) -> Result<T, Error> {
@@ -58,7 +70,7 @@ impl<T> Vended<T> {
 }
 
 #[async_trait]
-impl<T: Debug + Send + Sync> CredentialProvider for Vended<T> {
+impl<T: Debug + Send + Sync + 'static> CredentialProvider for Vended<T> {
     type Credential = T;
 
     async fn get_credential(&self) -> object_store::Result<Arc<T>> {
@@ -83,45 +95,44 @@ impl<T: Debug + Send + Sync> CredentialProvider for Vended<T> {
 /// The catalog's region and credentials apply where the environment has none. Together with its credentials, its settings take
 /// precedence. Its endpoint never gets the user's own credentials.
 pub(super) fn configure_s3(
-    builder: AmazonS3Builder,
+    settings: Settings,
     entry: Option<&Entry>,
     location: &Url,
-) -> Result<AmazonS3Builder, Error> {
-    use AmazonS3ConfigKey::{
-        AccessKeyId, ContainerCredentialsFullUri, ContainerCredentialsRelativeUri, WebIdentityTokenFile,
-    };
-    let Some(entry) = entry else { return Ok(builder) };
+) -> Result<(Settings, Access), Error> {
+    let Some(entry) = entry else { return Ok((settings, Access::S3(None))) };
     let config = entry.config();
-    let sources =
-        [AccessKeyId, WebIdentityTokenFile, ContainerCredentialsRelativeUri, ContainerCredentialsFullUri];
-    let has_own = sources.iter().any(|key| builder.get_config_value(key).is_some());
-    let offered = (!has_own && aws(&config, location).is_some()).then(|| Vended::new(entry, location, aws));
-    let vended = Vended::requested(Some(entry), location, aws)?.or(offered);
+    let has_own = OWN_CREDENTIALS.iter().any(|name| settings.get(name).is_some());
+    let mut vended = Vended::requested(Some(entry), location, aws)?;
+    if !has_own && aws(&config, location).is_some() {
+        vended = Some(Vended::new(entry, location, aws));
+    }
     let region = config.get("client.region").or(config.get("s3.region"));
-    let builder = locate_s3(builder, region, config.get("s3.endpoint"), vended.is_some());
-    Ok(match vended {
-        Some(vended) => builder.with_credentials(vended),
-        None => builder,
-    })
+    Ok((locate_s3(settings, region, config.get("s3.endpoint"), vended.is_some()), Access::S3(vended)))
 }
 
-fn locate_s3(
-    mut builder: AmazonS3Builder,
-    region: Option<&str>,
-    endpoint: Option<&str>,
-    is_vended: bool,
-) -> AmazonS3Builder {
-    let takes_region = is_vended || builder.get_config_value(&AmazonS3ConfigKey::Region).is_none();
+fn locate_s3(settings: Settings, region: Option<&str>, endpoint: Option<&str>, is_vended: bool) -> Settings {
+    let has_any = |names: &[&str]| names.iter().any(|name| settings.get(name).is_some());
+    let mut options = BTreeMap::new();
+    let takes_region = is_vended || !has_any(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
     if let Some(region) = region.filter(|name| takes_region && is_aws_name(name)) {
-        builder = builder.with_region(region);
+        options.insert("AWS_REGION".to_owned(), region.to_owned());
     }
-    match endpoint.and_then(|endpoint| Url::parse(endpoint).ok()).filter(|url| is_vended && url.has_host()) {
-        Some(endpoint) => builder
-            .with_allow_http(endpoint.scheme() == "http")
-            .with_virtual_hosted_style_request(false)
-            .with_config(AmazonS3ConfigKey::S3Endpoint, endpoint),
-        None => builder,
+    match endpoint.and_then(|endpoint| Url::parse(endpoint).ok()).filter(Url::has_host) {
+        Some(endpoint) if is_vended => {
+            options.insert("AWS_ALLOW_HTTP".to_owned(), (endpoint.scheme() == "http").to_string());
+            options.insert("AWS_VIRTUAL_HOSTED_STYLE_REQUEST".to_owned(), "false".to_owned());
+            options.insert("AWS_ENDPOINT_URL_S3".to_owned(), endpoint.into());
+        }
+        Some(endpoint) if !has_any(&["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"]) => {
+            tracing::warn!(
+                "the catalog's S3 endpoint is not used with your own credentials; if you trust it, set \
+                 AWS_ENDPOINT_URL={}, or else pass --vended-credentials",
+                endpoint.origin().ascii_serialization()
+            );
+        }
+        _ => {}
     }
+    settings.with_options(&options)
 }
 
 fn aws(config: &TableConfig, _: &Url) -> Option<AwsCredential> {
@@ -151,10 +162,9 @@ mod tests {
     #[test]
     fn a_catalog_cannot_send_the_credentials_of_the_user_to_another_host() {
         let applied = |region, is_vended| {
-            let builder =
-                locate_s3(AmazonS3Builder::new(), Some(region), Some("http://127.0.0.1:1"), is_vended);
-            [AmazonS3ConfigKey::Region, AmazonS3ConfigKey::S3Endpoint]
-                .map(|key| builder.get_config_value(&key).is_some())
+            let settings = Settings::new(std::iter::empty(), crate::limits::STORE_TIMEOUT);
+            let settings = locate_s3(settings, Some(region), Some("http://127.0.0.1:1"), is_vended);
+            ["AWS_REGION", "AWS_ENDPOINT_URL_S3"].map(|name| settings.get(name).is_some())
         };
         assert_eq!(applied("eu-west-1", true), [true, true]);
         assert_eq!(applied("eu-west-1", false), [true, false]);

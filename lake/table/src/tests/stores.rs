@@ -1,47 +1,51 @@
-//! The timeouts and the URLs of object stores.
-
-use std::time::Duration;
+//! The errors and the URLs of object stores.
 
 use caudal_lake_decode::Mode;
-use object_store::ClientOptions;
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
+use caudal_store::Settings;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use serde_json::Value;
 
 use super::mock_catalog::serve;
 use super::model::{fill, finish};
 use super::world::World;
 use crate::Lake;
+use crate::limits::STORE_TIMEOUT;
 use crate::store::Store;
-use crate::store::open::{azure, s3};
+use crate::store::open::open_url;
 
 const ABFSS: &str = "abfss://container@account.dfs.core.windows.net/prefix";
 
+fn open(url: &str, endpoint: &str) -> Store {
+    let variables = [
+        ("AWS_ENDPOINT", endpoint),
+        ("AWS_ALLOW_HTTP", "yes"),
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test"),
+        ("AZURE_STORAGE_ENDPOINT", endpoint),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "dGVzdA=="),
+    ];
+    let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+    open_url(url, None, Settings::new(variables, STORE_TIMEOUT)).unwrap()
+}
+
 #[tokio::test]
-async fn an_upload_may_take_longer_than_the_timeout_of_small_requests() {
-    let timeout = Duration::from_millis(10);
-    let endpoint = serve(move |_| async move {
-        tokio::time::sleep(10 * timeout).await;
-        (200, Value::Null)
-    });
-    let builder = AmazonS3Builder::new()
-        .with_client_options(ClientOptions::new().with_timeout(timeout).with_allow_http(true))
-        .with_endpoint(endpoint)
-        .with_access_key_id("test")
-        .with_secret_access_key("test");
-    let store = s3(builder, &"s3://bucket".parse().unwrap()).unwrap().child("t");
-    store.put(&store.file("large"), vec![0u8; 1 << 20]).await.unwrap();
+async fn the_responses_of_a_bucket_keep_their_meaning() {
+    let responding = |status, code: &'static str| {
+        let endpoint = serve(move |_| std::future::ready((status, format!("<Code>{code}</Code>").into())));
+        open("s3a://bucket/t", &endpoint)
+    };
+    let file = "s3://bucket/t/file";
+    assert!(!responding(412, "PreconditionFailed").create(file, "".into()).await.unwrap());
+    assert_eq!(responding(404, "NoSuchKey").size(file).await.unwrap(), None);
+    assert!(!responding(404, "").list().await.err().unwrap().is_not_found());
+    assert!(!responding(403, "AccessDenied").get(file).await.unwrap_err().is_retriable());
+    assert!(responding(400, "ExpiredToken").get(file).await.unwrap_err().is_retriable());
 }
 
 #[test]
 fn new_tables_in_azure_have_the_urls_that_engines_know() {
-    let builder = MicrosoftAzureBuilder::new()
-        .with_endpoint("http://127.0.0.1:1".to_owned())
-        .with_account("account")
-        .with_access_key("dGVzdA==");
-    let store = azure(builder, &"az://container/prefix/".parse().unwrap()).unwrap();
+    let store = open("az://container/prefix/", "http://127.0.0.1:1");
     assert_eq!(store.url(), ABFSS);
     assert!(!store.is_at(&ABFSS.replace("account", "other")) && !store.contains("az://container2/prefix/a"));
 }
