@@ -76,6 +76,10 @@ pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause before a request to a catalog is repeated, which is multiplied by the square of the attempt.
 pub(crate) const CATALOG_PAUSE: Duration = Duration::from_millis(50);
+/// The longest such pause, so that the end of an overload is noticed soon.
+pub(crate) const CATALOG_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A catalog that is throttling requests or restarting is awaited for as long as an object store.
+pub(crate) const CATALOG_BUSY_PATIENCE: Duration = STORE_TIMEOUT;
 /// A catalog's response holds the metadata of a table, with about 1 KiB for each snapshot.
 pub(crate) const CATALOG_RESPONSE_BYTES_MAX: usize = 256 * MIB as usize;
 /// This much of a catalog's error message is shown.

@@ -1,6 +1,7 @@
 //! A client for one namespace of an Iceberg REST catalog.
 
 mod auth;
+mod backoff;
 mod config;
 mod http;
 mod sigv4;
@@ -22,11 +23,11 @@ use url::form_urlencoded::byte_serialize;
 pub(crate) use self::sigv4::is_aws_name;
 use crate::error::Error;
 use crate::lake::is_table_name;
-use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};
 use crate::store::open::environment;
 use crate::version::Version;
 use auth::Session;
 pub use auth::{Credentials, Secret};
+pub(crate) use backoff::Backoff;
 pub(crate) use config::TableConfig;
 use config::{Properties, StorageCredential};
 pub use http::CatalogError;
@@ -248,14 +249,15 @@ impl Catalog {
 
     /// Sends a request that is safe to repeat after a temporary failure.
     async fn repeat<T: DeserializeOwned>(&self, url: &str, body: Option<&Value>) -> Result<T, CatalogError> {
-        for attempt in 1..CREATE_ATTEMPTS as u32 {
-            match self.session.call(url, body, None).await {
-                Err(error) if error.is_temporary() => tracing::debug!("{url}: {error}"),
+        let mut backoff = Backoff::default();
+        loop {
+            let error = match self.session.call(url, body, None).await {
+                Err(error) if error.is_temporary() => error,
                 result => return result,
-            }
-            tokio::time::sleep(CATALOG_PAUSE * attempt.pow(2)).await;
+            };
+            tracing::debug!("{url}: {error}");
+            tokio::time::sleep(backoff.after(&error).ok_or(error)?).await;
         }
-        self.session.call(url, body, None).await
     }
 
     fn failed(&self, action: String) -> impl FnOnce(CatalogError) -> Error {

@@ -54,6 +54,15 @@ impl CatalogError {
         matches!(self, CatalogError::Rejected { status, .. } if matches!(status.as_u16(), 401 | 419))
     }
 
+    /// Whether the server is throttling requests, or is restarting behind a proxy.
+    pub(super) fn is_busy(&self) -> bool {
+        match self {
+            CatalogError::Rejected { status, .. } => matches!(status.as_u16(), 429 | 502 | 503),
+            CatalogError::OAuth2 { source, .. } => source.is_busy(),
+            _ => false,
+        }
+    }
+
     /// Whether the same request may succeed in a moment.
     pub(crate) fn is_temporary(&self) -> bool {
         match self {

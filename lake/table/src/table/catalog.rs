@@ -14,9 +14,8 @@ use super::{Address, Attempt, NewTable, Table, first_metadata, pause_after_confl
 use crate::clock::now_ms;
 use crate::commit::new_snapshot_id;
 use crate::error::Error;
-use crate::limits::{CATALOG_PAUSE, CREATE_ATTEMPTS};
 use crate::manifests::{LiveManifest, NewSnapshot};
-use crate::rest::{Catalog, TableConfig};
+use crate::rest::{Backoff, Catalog, TableConfig};
 use crate::store::Store;
 use crate::version::{CONTENT, Version};
 
@@ -93,7 +92,8 @@ impl Table {
                 .set_branch_snapshot(self.fence(next.metadata.current_schema_id()).await?, MAIN_BRANCH)?
                 .build()?;
         }
-        let (base, mut attempts) = (self.version.number, 0);
+        let base = self.version.number;
+        let mut backoff = Backoff::default();
         while self.version.number == base {
             let error = match entry.catalog.commit(&entry.name, self.metadata(), &next.changes).await {
                 Ok(version) => {
@@ -110,12 +110,14 @@ impl Table {
                 Err(error) => error,
             };
             tracing::debug!("{error}");
-            tokio::time::sleep(CATALOG_PAUSE * (attempts as u32).pow(2)).await;
             pause_after_conflict().await;
             self.refresh().await?;
-            attempts += 1;
-            if self.version.number == base && (attempts == CREATE_ATTEMPTS || !error.is_retriable()) {
-                return Err(error);
+            if self.version.number == base {
+                let pause = match &error {
+                    Error::Catalog { source, .. } if source.is_retriable() => backoff.after(source),
+                    _ => None,
+                };
+                tokio::time::sleep(pause.ok_or(error)?).await;
             }
         }
         // A sequence number is used only once. The mere absence of our snapshot proves nothing: it may have expired.

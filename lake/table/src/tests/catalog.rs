@@ -258,3 +258,18 @@ async fn without_maintenance_nothing_is_merged_or_deleted() {
         assert_eq!(world.files("t", "").await != files, maintenance);
     }
 }
+
+#[tokio::test]
+async fn throttled_requests_are_repeated_at_the_start_and_in_a_commit() {
+    let world = World::new(Mode::Append).in_catalog();
+    let requests = Arc::new(Mutex::new([0, 0]));
+    let lake = behind(&world, move |catalog, request| {
+        let count = &mut requests.lock().unwrap()[usize::from(adds_snapshot(&request))];
+        *count += 1;
+        let is_throttled = *count <= crate::limits::CREATE_ATTEMPTS;
+        async move { if is_throttled { rejection(429, "", "slow down") } else { catalog.respond(&request).await } }
+    });
+    lake.prepare().await.unwrap();
+    world.member_of(&lake, world.connect().1, &[0]).await.put("k", r#"{"n": 1}"#).await;
+    assert_eq!(world.select("t", &["n"]).await, ["1"]);
+}
