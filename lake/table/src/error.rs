@@ -88,6 +88,8 @@ pub enum Error {
     RolledBack { url: String, reason: &'static str },
     #[error("{url} {feature}, which caudal-lake does not support")]
     Unsupported { url: String, feature: &'static str },
+    #[error("cannot apply the setting {key} of the table at {url}: {reason}; correct or remove it")]
+    Setting { url: String, key: &'static str, reason: String },
     #[error("cannot parse {url}: {reason}; restore the file, or delete the table to load the topic again")]
     Damaged { url: String, reason: String },
     #[error(

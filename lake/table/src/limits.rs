@@ -52,6 +52,8 @@ pub(crate) const MAINTENANCE_ATTEMPTS: usize = 5;
 pub(crate) const MANIFEST_FILES: usize = 128;
 /// Snapshots over the limit expire in groups of at least this many, because expiry reads all manifests.
 pub(crate) const EXPIRE_SNAPSHOTS_MIN: usize = 10;
+/// For the same reason, a long history that the table's owner retains may grow by one in this many snapshots before any expire.
+pub(crate) const RETAINED_SHARE: usize = 20;
 /// The metadata files that are always kept, in addition to the current one.
 pub(crate) const VERSIONS_KEPT: u64 = 10;
 /// The shortest and the longest time between two searches for orphans, which list all files of the table.

@@ -1,6 +1,7 @@
 //! Keeps a table small and fast: merges files, expires snapshots and removes orphans.
 
 mod expire;
+mod history;
 mod merge;
 mod orphans;
 
@@ -17,7 +18,7 @@ use crate::store::file_name;
 use crate::table::Table;
 pub(crate) use merge::merge;
 
-/// How long a table keeps what its current snapshot does not need.
+/// How long a table keeps what its current snapshot does not need. The table's own settings can extend it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
     /// A snapshot is kept for this long after the next one, so that queries can finish.

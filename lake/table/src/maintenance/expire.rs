@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use iceberg::spec::{SnapshotRef, SnapshotReference};
+use iceberg::spec::SnapshotRef;
 
+use super::history::{retained_snapshots, retained_versions};
 use super::{Reachable, Retention};
 use crate::clock::{millis, now_ms};
 use crate::error::Error;
-use crate::limits::{EXPIRE_SNAPSHOTS_MIN, MAINTENANCE_ATTEMPTS, VERSIONS_KEPT};
+use crate::limits::{EXPIRE_SNAPSHOTS_MIN, MAINTENANCE_ATTEMPTS, RETAINED_SHARE};
 use crate::table::Table;
 use crate::version::{has_progress, number_of};
 
@@ -53,10 +54,7 @@ fn expired(table: &Table, retention: &Retention) -> Result<Vec<SnapshotRef>, Err
     if expired.len() < EXPIRE_SNAPSHOTS_MIN.max(newest_first.len() / 4) && !expired.iter().any(is_old) {
         return Ok(Vec::new());
     }
-    // The library has no accessor for branches and tags.
-    let refs = serde_json::to_value(table.metadata())?["refs"].take();
-    let refs: Option<BTreeMap<String, SnapshotReference>> = serde_json::from_value(refs)?;
-    let mut needed: HashSet<i64> = refs.unwrap_or_default().values().map(|named| named.snapshot_id).collect();
+    let mut needed = retained_snapshots(table.metadata(), now)?;
     for snapshot in table.version.ancestors() {
         needed.insert(snapshot.snapshot_id());
         if has_progress(snapshot) {
@@ -64,6 +62,9 @@ fn expired(table: &Table, retention: &Retention) -> Result<Vec<SnapshotRef>, Err
         }
     }
     expired.retain(|snapshot| !needed.contains(&snapshot.snapshot_id()));
+    if expired.len() < needed.len() / RETAINED_SHARE {
+        return Ok(Vec::new());
+    }
     Ok(expired)
 }
 
@@ -72,7 +73,9 @@ async fn delete_versions(table: &Table, retention: &Retention) -> Result<(), Err
     let files = table.store.child("metadata").list().await?;
     let versions: BTreeMap<u64, _> =
         files.into_iter().filter_map(|file| Some((number_of(&file.url)?, file))).collect();
-    for (_, file) in versions.range(..table.version.number.saturating_sub(VERSIONS_KEPT)) {
+    for (_, file) in
+        versions.range(..table.version.number.saturating_sub(retained_versions(table.metadata())?))
+    {
         if now_ms() - file.modified_ms < millis(retention.snapshot_age_min) {
             break;
         }

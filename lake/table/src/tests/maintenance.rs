@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use caudal_lake_decode::Mode;
+use serde_json::{Value, json};
 
 use super::faulty::Fault;
 use super::model::{finish, topic, world_at};
@@ -94,4 +95,55 @@ async fn a_day_that_receives_no_more_rows_ends_up_in_one_file() {
     assert_eq!(member.writer.commit().await.unwrap(), Outcome::Committed);
     member.maintain().await.unwrap();
     assert_eq!(world.version("t").await.totals().data_files, 1);
+}
+
+#[tokio::test]
+async fn the_retention_of_the_table_and_of_its_branches_is_a_minimum() {
+    const DAY_MS: i64 = 24 * 3_600_000;
+    let start = World::new(Mode::Append);
+    let mut member = start.member(&[0]).await;
+    for _ in 0..5 {
+        member.put("k", "{}").await;
+    }
+    for (object, key, value, expected) in [
+        ("/properties", "unrelated", json!(""), Ok(1)),
+        ("/properties", "history.expire.max-snapshot-age-ms", json!((30 * DAY_MS).to_string()), Ok(4)),
+        ("/properties", "history.expire.min-snapshots-to-keep", json!("3"), Ok(3)),
+        ("/properties", "history.expire.max-snapshot-age-ms", json!("30d"), Err(5)),
+        ("/refs/main", "max-snapshot-age-ms", json!(10 * DAY_MS), Ok(3)),
+        ("/refs/main", "min-snapshots-to-keep", json!(2), Ok(2)),
+    ] {
+        let world = start.fork();
+        let change = |metadata: &mut Value| {
+            metadata.pointer_mut(object).unwrap()[key] = value;
+            for snapshot in metadata["snapshots"].as_array_mut().unwrap() {
+                let days = [40, 20, 3, 2, 0][snapshot["sequence-number"].as_u64().unwrap() as usize - 1];
+                snapshot["timestamp-ms"] = (crate::now_ms() - days * DAY_MS).into();
+            }
+        };
+        world.edit(change).await;
+        let result = world.eager().member(&[]).await.maintain().await;
+        let snapshots = world.version("t").await.metadata.snapshots().len();
+        assert_eq!(result.map(|()| snapshots).map_err(|_| snapshots), expected, "{key}");
+        world.referenced("t").await;
+    }
+}
+
+#[tokio::test]
+async fn the_table_can_keep_more_metadata_files() {
+    for (key, value, expected) in
+        [("previous-versions-max", "12", 13), ("delete-after-commit.enabled", "false", 19)]
+    {
+        let world = World::new(Mode::Append).eager();
+        let mut member = world.member(&[0]).await;
+        for _ in 0..15 {
+            world
+                .edit(|metadata| metadata["properties"][format!("write.metadata.{key}")] = value.into())
+                .await;
+        }
+        member.put("k", "{}").await;
+        member.put("k", "{}").await;
+        member.maintain().await.unwrap();
+        assert_eq!(world.files("t", ".metadata.json").await.len(), expected);
+    }
 }
