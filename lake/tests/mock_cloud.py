@@ -56,6 +56,8 @@ class Cloud(ThreadingHTTPServer):
         # The requests that were not for the catalog, and the reasons of rejections.
         self.requests, self.rejected = [], []
         self.warehouse, self.signing_name = "s3://bucket", None
+        # The settings of /v1/config, and the encryption headers of each object.
+        self.defaults, self.overrides, self.encryption = {}, {}, {}
         # Returns the fields of a loaded table other than its metadata.
         self.access = lambda table, request: {}
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -106,6 +108,7 @@ class Cloud(ThreadingHTTPServer):
             return 400 if reason == "ExpiredToken" else 403, error.encode()
         if request.command == "PUT":
             self.objects[request.url.path] = request.body
+            self.encryption[request.url.path] = {value for name, value in request.headers.items() if "server-side-encryption" in name}
             return 200, b""
         if request.url.query:
             return 200, b"<DeleteResult></DeleteResult>" if request.command == "POST" else b"<ListBucketResult></ListBucketResult>"
@@ -113,7 +116,7 @@ class Cloud(ThreadingHTTPServer):
 
     def catalog(self, request):
         if request.url.path == "/v1/config":
-            return 200, {"defaults": {}, "overrides": {"prefix": PREFIX}}
+            return 200, {"defaults": self.defaults, "overrides": self.overrides | {"prefix": PREFIX}}
         route = request.url.path.removeprefix(f"/v1/{PREFIX}/namespaces/caudal")
         name = route.removeprefix("/tables/")
         if not route:

@@ -1,5 +1,7 @@
 """SigV4, the settings of a loaded table, and vended credentials. botocore verifies the signatures."""
 
+import base64
+import hashlib
 import os
 
 import pytest
@@ -9,6 +11,7 @@ from lake.tests.harness import Lake
 from lake.tests.mock_cloud import BUCKET_REGION, CATALOG_REGION, HOUR, SECRET, Cloud
 
 VENDED = "--vended-credentials"
+CUSTOM_KEY, CUSTOM_MD5 = (base64.b64encode(data).decode() for data in (bytes(32), hashlib.md5(bytes(32)).digest()))
 
 
 class CloudLake(Lake):
@@ -126,3 +129,45 @@ def test_the_vended_tokens_of_other_stores_are_sent(rest, cloud, warehouse, conf
     cloud.warehouse, cloud.access = warehouse, lambda *_: {"config": config}
     rest.load(VENDED, code=1)
     assert cloud.requests and all(expected in str(request) for request in cloud.requests)
+
+
+def test_the_settings_of_the_whole_catalog_apply_unless_the_table_has_its_own(rest, cloud):
+    cloud.defaults = {"s3.endpoint": f"{cloud.url}/other", "client.region": "other", "s3.sse.type": "kms"}
+    cloud.overrides = {"s3.endpoint": cloud.url, "s3.region": BUCKET_REGION}
+    cloud.access = lambda *_: {"config": cloud.issue("/") | {"s3.sse.type": "s3"}}
+    rest.variables = {"AWS_ENDPOINT": f"{cloud.url}/other"}
+    rest.load(VENDED)
+    rest.assert_loaded()
+    assert all(headers == {"AES256"} for headers in cloud.encryption.values())
+
+
+@pytest.mark.parametrize(
+    ("kind", "key", "expected"),
+    [("kms", "alias/a", {"aws:kms", "alias/a"}), ("DSSE-KMS", "", {"aws:kms:dsse"}), ("custom", CUSTOM_KEY, {"AES256", CUSTOM_KEY, CUSTOM_MD5}), ("none", "", set())],
+)
+def test_every_file_is_encrypted_as_the_catalog_requires(rest, cloud, kind, key, expected):
+    cloud.defaults = {"s3.sse.type": kind, "s3.sse.key": key}
+    rest.use(cloud.issue("/"))
+    assert CUSTOM_KEY not in rest.load()
+    rest.assert_loaded()
+    assert all(headers == expected for headers in cloud.encryption.values())
+
+
+def test_encryption_that_cannot_be_applied_stops_the_run(rest, cloud):
+    rest.use(cloud.issue("/"))
+    for config in ({"s3.sse.type": "two words"}, {"s3.sse.type": "custom"}, {"s3.sse.key": SECRET}):
+        cloud.defaults = config
+        assert "cannot apply the setting s3.sse." in rest.load(code=1)
+    assert cloud.requests == []
+
+
+def test_a_data_path_in_another_bucket_has_its_own_credentials_and_the_encryption_of_the_table(rest, cloud):
+    credentials = [{"prefix": f"s3://{bucket}", "config": cloud.issue(f"/{bucket}/")} for bucket in ("bucket", "second")]
+    cloud.access = lambda *_: {"config": settings(cloud), "storage-credentials": credentials}
+    rest.load(VENDED)
+    cloud.tables[rest.topic].properties.update({"write.data.path": "s3://second/data", "s3.sse.type": "s3"})
+    rest.produce({"n": 2})
+    rest.load(VENDED)
+    [path] = [path for path in cloud.objects if path.startswith("/second/data/")]
+    assert parquet.read_table(BufferReader(cloud.objects[path]))["n"].to_pylist() == [2]
+    assert (cloud.rejected, cloud.encryption[path]) == ([], {"AES256"})

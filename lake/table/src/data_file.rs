@@ -117,7 +117,7 @@ impl FileWriter {
         self.take_output(&mut writer);
         let content: PutPayload = self.chunks.drain(..).collect();
         let suffix = if self.content == DataContentType::Data { "" } else { "-deletes" };
-        let url = self.store.file(&format!("data/{}{suffix}.parquet", self.store.unique_name()));
+        let url = self.store.new_data_file(&format!("{suffix}.parquet"));
         let mut file = DataFileBuilder::default();
         file.content(self.content)
             .file_path(url.clone())

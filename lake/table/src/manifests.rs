@@ -114,7 +114,7 @@ impl NewSnapshot<'_> {
         spec: &PartitionSpec,
         entries: &[ManifestEntry],
     ) -> Result<LiveManifest, Error> {
-        let url = self.store.file(&format!("metadata/{}-m0.avro", self.store.unique_name()));
+        let url = self.store.new_manifest_file("", "-m0.avro");
         let memory = FileIO::new_with_memory();
         let builder = ManifestWriterBuilder::new(
             memory.new_output(&url)?,
@@ -155,7 +155,7 @@ impl NewSnapshot<'_> {
         parent: Option<&Snapshot>,
         manifests: &[LiveManifest],
     ) -> Result<String, Error> {
-        let url = self.store.file(&format!("metadata/snap-{}-{}.avro", self.id, self.store.unique_name()));
+        let url = self.store.new_manifest_file(&format!("snap-{}-", self.id), ".avro");
         let memory = FileIO::new_with_memory();
         let output = memory.new_output(&url)?.writer().await?;
         let mut writer =

@@ -29,7 +29,7 @@ use auth::Session;
 pub use auth::{Credentials, Secret};
 pub(crate) use backoff::Backoff;
 pub(crate) use config::TableConfig;
-use config::{Properties, StorageCredential};
+use config::{Properties, StorageCredential, overlay};
 pub use http::CatalogError;
 
 /// How to reach a REST catalog.
@@ -63,11 +63,13 @@ pub(crate) struct Catalog {
     configs: Mutex<HashMap<String, Arc<TableConfig>>>,
 }
 
-/// The URLs that depend on the server's configuration.
+/// What depends on the server's configuration.
 #[derive(Debug)]
 struct Routes {
     namespaces: String,
     namespace: String,
+    /// The settings of object stores for all tables. They may contain secrets.
+    storage: Vec<(String, Secret)>,
 }
 
 #[derive(Deserialize)]
@@ -128,7 +130,12 @@ impl Catalog {
             prefix => format!("{url}/v1/{prefix}/namespaces"),
         };
         let levels = namespace.replace('.', setting("namespace-separator").unwrap_or("%1F"));
-        Ok(Routes { namespace: format!("{namespaces}/{levels}"), namespaces })
+        let mut settings = config.defaults.unwrap_or_default();
+        overlay(&mut settings, config.overrides.unwrap_or_default());
+        settings
+            .retain(|key, _| ["s3.", "gcs.", "adls.", "client."].iter().any(|start| key.starts_with(start)));
+        let storage = settings.into_iter().filter_map(|(key, value)| Some((key, value.as_str()?.into())));
+        Ok(Routes { namespace: format!("{namespaces}/{levels}"), namespaces, storage: storage.collect() })
     }
 
     pub(crate) async fn tables(&self) -> Result<Vec<String>, Error> {
@@ -164,12 +171,11 @@ impl Catalog {
     }
 
     fn keep_config(&self, table: &str, mut loaded: Loaded) -> Version {
-        let (config, credentials) = (loaded.config.take(), loaded.storage_credentials.take());
-        let config = TableConfig::new(
-            loaded.metadata.location(),
-            config.unwrap_or_default(),
-            credentials.unwrap_or_default(),
-        );
+        let general = self.routes.get().into_iter().flat_map(|routes| &routes.storage);
+        let mut config: Properties =
+            general.map(|(key, value)| (key.clone(), value.expose().into())).collect();
+        overlay(&mut config, loaded.config.take().unwrap_or_default());
+        let config = TableConfig::new(config, loaded.storage_credentials.take().unwrap_or_default());
         self.configs
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

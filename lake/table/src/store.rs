@@ -1,6 +1,8 @@
 //! A directory in a store. Iceberg names its files by absolute URLs, and `object_store` by paths.
 
+mod encryption;
 pub(crate) mod open;
+mod placement;
 mod vended;
 
 use std::io::{self, ErrorKind};
@@ -11,13 +13,11 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
-use uuid::Uuid;
 
 use crate::error::Error;
 use crate::limits::REQUESTS;
-
-/// Precedes the table's UUID in the names of the files of a table in a catalog.
-const OWNER_MARK: &str = "-of-";
+use encryption::Encryption;
+use placement::Placement;
 
 /// A directory in a store.
 #[derive(Debug, Clone)]
@@ -25,8 +25,8 @@ pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
     url: String,
-    /// The table whose files are written, if it is in a catalog.
-    owner: Option<Uuid>,
+    encryption: Encryption,
+    placement: Placement,
 }
 
 /// A file in a listing.
@@ -37,31 +37,22 @@ pub(crate) struct Listed {
 
 impl Store {
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, prefix: Path, url: &str) -> Store {
-        Store { objects, owner: None, prefix, url: url.trim_end_matches('/').to_owned() }
+        Store {
+            objects,
+            encryption: Encryption::default(),
+            placement: Placement::default(),
+            prefix,
+            url: url.trim_end_matches('/').to_owned(),
+        }
     }
 
     /// A subdirectory, whose name needs no escaping.
     pub(crate) fn child(&self, name: &str) -> Store {
-        Store { prefix: self.prefix.clone().join(name), url: self.file(name), ..self.clone() }
-    }
-
-    /// Marks new files as those of one table. A catalog may give a new table the location of one that has been renamed.
-    pub(crate) fn owned_by(self, table: Uuid) -> Store {
-        Store { owner: Some(table), ..self }
-    }
-
-    /// The unique part of the name of a new file.
-    pub(crate) fn unique_name(&self) -> String {
-        let unique = Uuid::new_v4();
-        self.owner
-            .map_or_else(|| unique.to_string(), |owner| format!("{unique}{OWNER_MARK}{}", owner.simple()))
-    }
-
-    /// Whether a file in this directory belongs to this table, and not to another one with the same location.
-    pub(crate) fn owns(&self, url: &str) -> bool {
-        match (file_name(url).split_once(OWNER_MARK), self.owner) {
-            (Some((_, rest)), Some(owner)) => rest.starts_with(&owner.simple().to_string()),
-            (mark, owner) => mark.is_none() && owner.is_none(),
+        Store {
+            prefix: self.prefix.clone().join(name),
+            url: self.file(name),
+            placement: self.placement.without_directories(),
+            ..self.clone()
         }
     }
 
@@ -101,40 +92,51 @@ impl Store {
     }
 
     pub(crate) fn contains(&self, url: &str) -> bool {
-        self.path(url).is_ok()
+        self.locate(url).is_ok()
     }
 
-    fn path(&self, url: &str) -> Result<Path, Error> {
+    fn path(&self, url: &str) -> Option<Path> {
         let relative = self.relative(url).filter(|relative| relative.starts_with('/'));
-        let path = relative.and_then(|relative| Path::parse(format!("{}{relative}", self.prefix)).ok());
-        path.ok_or_else(|| Error::Unsupported {
+        Path::parse(format!("{}{}", self.prefix, relative?)).ok()
+    }
+
+    /// The client and the path for a file. The innermost directory decides, because it may have its own credentials.
+    fn locate(&self, url: &str) -> Result<(&dyn ObjectStore, Path), Error> {
+        let candidates = self.others().chain([self]).filter_map(|store| Some((store, store.path(url)?)));
+        let innermost = candidates.max_by_key(|(store, _)| store.prefix.as_ref().len());
+        innermost.map(|(store, path)| (&*store.objects, path)).ok_or_else(|| Error::Unsupported {
             url: url.to_owned(),
             feature: "is outside the table's directory",
         })
     }
 
     pub(crate) async fn get(&self, url: &str) -> Result<Bytes, Error> {
-        let response = self.objects.get(&self.path(url)?).await.map_err(failed("read", url))?;
+        let (objects, path) = self.locate(url)?;
+        let response = objects.get(&path).await.map_err(failed("read", url))?;
         response.bytes().await.map_err(failed("read", url))
     }
 
     pub(crate) async fn get_ranges(&self, url: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
-        self.objects.get_ranges(&self.path(url)?, ranges).await.map_err(failed("read", url))
+        let (objects, path) = self.locate(url)?;
+        objects.get_ranges(&path, ranges).await.map_err(failed("read", url))
     }
 
     /// The size of a file; `None` if it does not exist.
     pub(crate) async fn size(&self, url: &str) -> Result<Option<u64>, Error> {
-        let response = self.objects.head(&self.path(url)?).await.map_err(failed("read", url));
+        let (objects, path) = self.locate(url)?;
+        let response = objects.head(&path).await.map_err(failed("read", url));
         Ok(found(response)?.map(|meta| meta.size))
     }
 
     pub(crate) async fn put(&self, url: &str, content: impl Into<PutPayload>) -> Result<(), Error> {
-        self.objects.put(&self.path(url)?, content.into()).await.map(drop).map_err(failed("write", url))
+        let (objects, path) = self.locate(url)?;
+        objects.put(&path, content.into()).await.map(drop).map_err(failed("write", url))
     }
 
     /// Writes a file unless it exists. Returns whether the store has confirmed the write.
     pub(crate) async fn create(&self, url: &str, content: Bytes) -> Result<bool, Error> {
-        let response = self.objects.put_opts(&self.path(url)?, content.into(), PutMode::Create.into()).await;
+        let (objects, path) = self.locate(url)?;
+        let response = objects.put_opts(&path, content.into(), PutMode::Create.into()).await;
         match response.map_err(failed("write", url)) {
             Ok(_) => Ok(true),
             Err(Error::Store { source, .. }) if source.kind() == ErrorKind::AlreadyExists => Ok(false),
@@ -144,7 +146,8 @@ impl Store {
 
     /// Deletes a file, if it exists.
     pub(crate) async fn delete(&self, url: &str) -> Result<(), Error> {
-        found(self.objects.delete(&self.path(url)?).await.map_err(failed("delete", url))).map(drop)
+        let (objects, path) = self.locate(url)?;
+        found(objects.delete(&path).await.map_err(failed("delete", url))).map(drop)
     }
 
     /// Deletes files that no snapshot refers to. A failure only leaves an orphan, which is removed later.

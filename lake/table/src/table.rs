@@ -128,7 +128,8 @@ impl Table {
         };
         match newer {
             Some(version) => self.follow(version).await,
-            None => Ok(()),
+            // The catalog's settings can change without a new version.
+            None => self.store.configure(&self.version, self.entry.as_ref()),
         }
     }
 
@@ -171,11 +172,9 @@ impl Table {
     async fn follow(&mut self, mut version: Version) -> Result<(), Error> {
         loop {
             self.check(&version)?;
+            self.store.configure(&version, self.entry.as_ref())?;
             match load_manifests(&self.store, &version.metadata, &self.manifests).await {
-                Ok(manifests) => {
-                    (self.progress, self.version, self.manifests) = (version.progress()?, version, manifests);
-                    return Ok(());
-                }
+                Ok(manifests) => return self.move_to(version, manifests),
                 Err(error) if error.is_not_found() => {
                     version = self.successor(&version).await?.ok_or(error)?
                 }
@@ -184,13 +183,23 @@ impl Table {
         }
     }
 
+    fn move_to(&mut self, version: Version, manifests: Vec<LiveManifest>) -> Result<(), Error> {
+        self.progress = version.progress()?;
+        self.version = version;
+        self.manifests = manifests;
+        Ok(())
+    }
+
     fn deleted(&self) -> Error {
         Error::Deleted { url: self.store.url().to_owned() }
     }
 
-    /// Begins the metadata of the next version.
+    /// Begins the metadata of the next version. It records what later changes by the table's owner would erase.
     pub(crate) fn next_metadata(&self) -> TableMetadataBuilder {
-        self.metadata().clone().into_builder(Some(self.version.metadata_url()))
+        let mut records = HashMap::from_iter(self.store.directories_property());
+        records.retain(|key, value| self.metadata().properties().get(key) != Some(value));
+        let metadata = self.metadata().clone().into_builder(Some(self.version.metadata_url()));
+        metadata.set_properties(records).expect("invariant: these properties are not reserved")
     }
 
     /// Tries to create the next version, which has these manifests. Unless that succeeds, moves to the highest version.

@@ -10,6 +10,7 @@ mod maintenance;
 mod mock_catalog;
 mod model;
 mod partitions;
+mod placement;
 mod races;
 mod register;
 mod releases;

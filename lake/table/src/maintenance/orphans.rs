@@ -17,9 +17,16 @@ use crate::version::SWEEPS;
 pub(super) async fn sweep(table: &mut Table, age: Duration) -> Result<(), Error> {
     let before_ms = now_ms() - millis(age);
     remove_partial_files(table, before_ms).await;
-    let old = table.store.list().await?.into_iter().filter(|file| file.modified_ms <= before_ms);
+    let mut files = table.store.list().await?;
+    for directory in Vec::from_iter(table.store.others()) {
+        files.extend(directory.list().await?);
+    }
+    let old = files.into_iter().filter(|file| file.modified_ms <= before_ms);
     let mut orphans: Vec<String> =
         old.map(|file| file.url).filter(|url| is_table_file(url) && table.store.owns(url)).collect();
+    // One directory may contain another.
+    orphans.sort();
+    orphans.dedup();
     table.refresh().await?;
     retain_unreachable(table, &mut orphans).await?;
     if orphans.is_empty() {
@@ -60,11 +67,19 @@ async fn remove_partial_files(table: &Table, before_ms: i64) {
     if !table.store.is_local() {
         return;
     }
-    for directory in ["data", "metadata", &format!("{STAGING}/data")] {
-        let Ok(mut entries) = tokio::fs::read_dir(table.store.file(directory)).await else { continue };
+    let mut directories =
+        ["data", "metadata", &format!("{STAGING}/data")].map(|name| table.store.file(name)).to_vec();
+    directories
+        .extend(table.store.others().filter(|other| other.is_local()).map(|other| other.url().to_owned()));
+    for directory in directories {
+        let Ok(mut entries) = tokio::fs::read_dir(directory).await else { continue };
         while let Ok(Some(entry)) = entries.next_entry().await {
-            let name = entry.file_name();
-            if !name.to_string_lossy().rsplit_once('#').is_some_and(|(name, _)| is_table_file(name)) {
+            let name = entry.path();
+            if !name
+                .to_string_lossy()
+                .rsplit_once('#')
+                .is_some_and(|(name, _)| is_table_file(name) && table.store.owns(name))
+            {
                 continue;
             }
             let modified = entry.metadata().await.and_then(|metadata| metadata.modified());

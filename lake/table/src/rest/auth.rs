@@ -29,6 +29,10 @@ impl From<&str> for Secret {
 }
 
 impl Secret {
+    pub(crate) fn expose(&self) -> &str {
+        &self.0
+    }
+
     /// The text, if it can stand in a header as a token.
     pub(super) fn word(&self) -> Option<&str> {
         is_word(&self.0).then_some(&self.0)

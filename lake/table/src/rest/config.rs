@@ -1,4 +1,4 @@
-//! The settings and the credentials that a catalog sends with a table.
+//! The settings and the credentials that a catalog sends with a table, in addition to those for all tables.
 
 use std::collections::HashMap;
 
@@ -15,6 +15,8 @@ pub(super) type Properties = HashMap<String, Value>;
 const EXPIRY_KEYS: [&str; 3] =
     ["s3.session-token-expires-at-ms", "gcs.oauth2.token-expires-at", "adls.sas-token-expires-at-ms"];
 
+const REGION_KEYS: [&str; 2] = ["client.region", "s3.region"];
+
 /// The credentials for the locations that begin with a prefix.
 #[derive(Deserialize)]
 pub(super) struct StorageCredential {
@@ -28,21 +30,17 @@ pub(crate) struct TableConfig {
     settings: HashMap<String, Secret>,
     expires_ms: Option<i64>,
     renew_ms: i64,
+    /// The same settings with the credentials for each prefix.
+    scoped: Vec<(String, TableConfig)>,
 }
 
 impl TableConfig {
-    /// The credentials with the longest prefix of the location take precedence over `config`.
-    pub(super) fn new(
-        location: &str,
-        mut config: Properties,
-        credentials: Vec<StorageCredential>,
-    ) -> TableConfig {
-        let directory = format!("{location}/");
-        let matching = credentials.into_iter().filter(|credential| directory.starts_with(&credential.prefix));
-        if let Some(credential) = matching.max_by_key(|credential| credential.prefix.len()) {
-            // These belong to other keys.
-            config.retain(|key, _| key != "s3.session-token" && !is_expiry(key));
-            config.extend(credential.config);
+    pub(super) fn new(config: Properties, credentials: Vec<StorageCredential>) -> TableConfig {
+        let mut scoped = Vec::new();
+        for credential in credentials {
+            let mut config = config.clone();
+            overlay(&mut config, credential.config);
+            scoped.push((credential.prefix, TableConfig::new(config, Vec::new())));
         }
         let expiries = config.iter().filter(|(key, _)| is_expiry(key));
         let expires_ms = expiries.filter_map(|(_, value)| value.as_str()?.parse::<i64>().ok()).min();
@@ -51,12 +49,28 @@ impl TableConfig {
             .map_or(i64::MAX, |at| at.saturating_sub(now).saturating_mul(TOKEN_LIFETIME_PERMILLE) / 1000);
         let settings = config.into_iter().filter_map(|(key, value)| Some((key, value.as_str()?.into())));
         let renew_ms = now + lifetime.clamp(millis(VENDED_RENEWAL.0), millis(VENDED_RENEWAL.1));
-        TableConfig { settings: settings.collect(), expires_ms, renew_ms }
+        TableConfig { settings: settings.collect(), expires_ms, renew_ms, scoped }
+    }
+
+    /// The settings for a directory. The credentials with its longest prefix take precedence over the general ones.
+    pub(crate) fn at(&self, location: &str) -> &TableConfig {
+        let directory = format!("{location}/");
+        let matching = self.scoped.iter().filter(|(prefix, _)| directory.starts_with(prefix));
+        matching.max_by_key(|(prefix, _)| prefix.len()).map_or(self, |(_, config)| config)
+    }
+
+    /// A value, whether or not it is valid.
+    pub(crate) fn secret(&self, key: &str) -> Option<&Secret> {
+        self.settings.get(key)
     }
 
     /// A value that cannot stand in a header counts as missing.
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.settings.get(key)?.word()
+    }
+
+    pub(crate) fn region(&self) -> Option<&str> {
+        REGION_KEYS.iter().find_map(|key| self.get(key))
     }
 
     /// Whether anything concerns an object store.
@@ -73,6 +87,20 @@ impl TableConfig {
     }
 }
 
+/// Adds more specific settings. A session token and an expiry belong to the credentials that they came with.
+pub(super) fn overlay(general: &mut Properties, specific: Properties) {
+    let is_credential = |key: &String| {
+        key == "s3.access-key-id" || key == "gcs.oauth2.token" || key.starts_with("adls.sas-token.")
+    };
+    if specific.keys().any(is_credential) {
+        general.retain(|key, _| key != "s3.session-token" && !is_expiry(key));
+    }
+    if REGION_KEYS.iter().any(|key| specific.contains_key(*key)) {
+        general.retain(|key, _| !REGION_KEYS.contains(&key.as_str()));
+    }
+    general.extend(specific);
+}
+
 fn is_expiry(key: &str) -> bool {
     EXPIRY_KEYS.iter().any(|start| key.starts_with(start))
 }
@@ -81,15 +109,18 @@ fn is_expiry(key: &str) -> bool {
 fn the_most_specific_credentials_apply_and_are_renewed_before_they_expire() {
     use serde_json::{from_value, json};
     let expiry = now_ms() + 100_000;
-    let of = |prefix: &str| json!({"prefix": prefix, "config": {"key": prefix, EXPIRY_KEYS[0]: expiry.to_string()}});
+    let of = |prefix: &str| json!({"prefix": prefix, "config": {"s3.access-key-id": prefix, EXPIRY_KEYS[0]: expiry.to_string()}});
     let credentials = from_value(json!(["s3", "s3://b/t/", "s3://b/t/data", "s3://b/t2/"].map(of))).unwrap();
-    let general = json!({"key": "general", "s3.session-token": "hunter2", "client.region": "r", "n": 1});
-    let config = TableConfig::new("s3://b/t", from_value(general.clone()).unwrap(), credentials);
-    let values = ["key", "s3.session-token", "client.region"].map(|key| config.get(key));
+    let general =
+        json!({"s3.access-key-id": "general", "s3.session-token": "hunter2", "client.region": "r", "n": 1});
+    let config = TableConfig::new(from_value(general.clone()).unwrap(), credentials);
+    assert_eq!(config.at("s3://b/t2").get("s3.access-key-id"), Some("s3://b/t2/"));
+    let config = config.at("s3://b/t");
+    let values = ["s3.access-key-id", "s3.session-token", "client.region"].map(|key| config.get(key));
     assert_eq!(values, [Some("s3://b/t/"), None, Some("r")]);
     assert!(config.renew_ms < expiry || config.has_expired());
 
-    let config = TableConfig::new("s3://b/t", from_value(general).unwrap(), Vec::new());
+    let config = TableConfig::new(from_value(general).unwrap(), Vec::new());
     assert!(config.renew_ms <= now_ms() + millis(VENDED_RENEWAL.1));
     assert!(config.get("s3.session-token").is_some() && !format!("{config:?}").contains("hunter"));
 }

@@ -9,6 +9,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use url::Url;
 
+use super::encryption::Encryption;
 use super::vended::{Vended, bearer, configure_s3, shared_access_signature};
 use super::{Store, without_scheme};
 use crate::error::Error;
@@ -30,17 +31,31 @@ impl Store {
     /// Opens the location that a catalog reports for a table. If it is within this store and needs no other settings, they share
     /// their connections.
     pub(crate) fn at(&self, location: &str, entry: &Entry) -> Result<Store, Error> {
+        self.encrypted_at(location, Some(entry), Encryption::default())
+    }
+
+    pub(super) fn encrypted_at(
+        &self,
+        location: &str,
+        entry: Option<&Entry>,
+        encryption: Encryption,
+    ) -> Result<Store, Error> {
         let location = location.trim_end_matches('/');
         if location.starts_with('/') || location.starts_with("file:/") {
             return local(&format!("/{}", without_scheme(location))).map_err(invalid(location));
         }
-        let has_settings = entry.catalog.options.vended_credentials || entry.config().has_store_settings();
-        match self.path(location) {
-            Ok(prefix) if !self.is_local() && !has_settings => {
-                Ok(Store { prefix, url: location.to_owned(), ..self.clone() })
+        let has_settings = entry.is_some_and(|entry| {
+            entry.catalog.options.vended_credentials || entry.config().at(location).has_store_settings()
+        });
+        // Buckets of different providers can have the same name. Two letters tell their schemes apart.
+        let is_same_provider = !self.is_local() && location.get(..2) == self.url.get(..2);
+        let store = match self.path(location) {
+            Some(prefix) if is_same_provider && !has_settings && encryption == self.encryption => {
+                Store::new(self.objects.clone(), prefix, location)
             }
-            _ => open_url(location, Some(entry), environment()).map_err(invalid(location)),
-        }
+            _ => open_url(location, entry, encryption.apply(environment())).map_err(invalid(location))?,
+        };
+        Ok(Store { encryption, ..store })
     }
 }
 

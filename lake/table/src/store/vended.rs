@@ -64,7 +64,7 @@ impl<T: Debug + Send + Sync + 'static> Vended<T> {
     }
 
     fn current(&self) -> Result<T, Error> {
-        (self.read)(&self.entry.config(), &self.location)
+        (self.read)(self.entry.config().at(self.location.as_str()), &self.location)
             .ok_or_else(|| Error::NotVended { url: self.location.to_string() })
     }
 }
@@ -78,9 +78,12 @@ impl<T: Debug + Send + Sync + 'static> CredentialProvider for Vended<T> {
             |error: Error| object_store::Error::Generic { store: "credentials", source: error.into() };
         let mut retry_ms = self.retry_ms.lock().await;
         let config = self.entry.config();
+        let config = config.at(self.location.as_str());
         if config.needs_renewal() && (config.has_expired() || now_ms() >= *retry_ms) {
             match self.entry.catalog.load(&self.entry.name).await {
-                Err(error) if self.entry.config().has_expired() => return Err(failed(error)),
+                Err(error) if self.entry.config().at(self.location.as_str()).has_expired() => {
+                    return Err(failed(error));
+                }
                 Err(error) => {
                     tracing::debug!("{error}");
                     *retry_ms = now_ms() + VENDED_RETRY_MS;
@@ -101,12 +104,13 @@ pub(super) fn configure_s3(
 ) -> Result<(Settings, Access), Error> {
     let Some(entry) = entry else { return Ok((settings, Access::S3(None))) };
     let config = entry.config();
+    let config = config.at(location.as_str());
     let has_own = OWN_CREDENTIALS.iter().any(|name| settings.get(name).is_some());
     let mut vended = Vended::requested(Some(entry), location, aws)?;
-    if !has_own && aws(&config, location).is_some() {
+    if !has_own && aws(config, location).is_some() {
         vended = Some(Vended::new(entry, location, aws));
     }
-    let region = config.get("client.region").or(config.get("s3.region"));
+    let region = config.region();
     Ok((locate_s3(settings, region, config.get("s3.endpoint"), vended.is_some()), Access::S3(vended)))
 }
 
@@ -129,6 +133,9 @@ fn locate_s3(settings: Settings, region: Option<&str>, endpoint: Option<&str>, i
                  AWS_ENDPOINT_URL={}, or else pass --vended-credentials",
                 endpoint.origin().ascii_serialization()
             );
+        }
+        None if endpoint.is_some() => {
+            tracing::warn!("the catalog's s3.endpoint is ignored, because it is not a URL")
         }
         _ => {}
     }

@@ -69,7 +69,7 @@ impl Entry {
                 self.catalog.create(&self.name, &first_metadata(&location, new)?).await?
             }
         };
-        let store = self.destination.at(version.metadata.location(), self)?.owned_by(version.metadata.uuid());
+        let store = self.destination.at(version.metadata.location(), self)?;
         let unsupported = |feature| Error::Unsupported { url: store.url().to_owned(), feature };
         if store.is_local() && !tokio::fs::try_exists(store.url()).await.unwrap_or(true) {
             return Err(unsupported("is a directory that exists only on the catalog's host"));
@@ -100,8 +100,8 @@ impl Table {
                     let version = Version { number: base + 1, ..version };
                     if version.metadata.current_snapshot_id() == next.metadata.current_snapshot_id() {
                         self.check(&version)?;
-                        (self.progress, self.version, self.manifests) =
-                            (version.progress()?, version, manifests);
+                        self.store.configure(&version, Some(entry))?;
+                        self.move_to(version, manifests)?;
                     } else {
                         self.follow(version).await?;
                     }

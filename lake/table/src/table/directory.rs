@@ -61,11 +61,11 @@ impl Table {
         let number = self.version.number + 1;
         let version =
             Version { number, url: url_of(metadata.location(), number), metadata, content: content.clone() };
-        let progress = version.progress()?;
+        version.progress()?;
         let is_ours = create_version(&self.store, version.number, content).await?;
         let attempt = match (is_ours, exists(&self.store, &self.version).await?) {
             (true, true) => {
-                (self.version, self.progress, self.manifests) = (version, progress, manifests);
+                self.move_to(version, manifests)?;
                 return Ok(Attempt::Won);
             }
             (false, true) => Attempt::Lost,

@@ -47,14 +47,16 @@ impl Address {
     /// Moves the table, or finishes an interrupted move. Returns whether there is such a table.
     pub(crate) async fn register(&self) -> Result<bool, Error> {
         let (store, Some(entry)) = (&self.store, &self.entry) else { return Ok(false) };
-        let Some(seal) = seal(store, entry).await? else { return Ok(false) };
+        let mut store = store.clone();
+        let Some(seal) = seal(&mut store, entry).await? else { return Ok(false) };
         if seal.moved_to != entry.catalog.description
             || (seal.pending.is_none() && entry.load().await?.is_none())
         {
             return Err(Error::Sealed { url: store.url().to_owned(), seal });
         }
         let Some(pending) = &seal.pending else { return Ok(true) };
-        let last = Version::read(store, seal.version - 1).await?;
+        let last = Version::read(&store, seal.version - 1).await?;
+        store.configure(&last, None)?;
         let rejection = match entry.catalog.register(&entry.name, pending).await {
             Ok(registered) if registered.metadata.uuid() == last.metadata.uuid() => {
                 store.put(&store.file(HINT), seal.version.to_string()).await?;
@@ -69,7 +71,7 @@ impl Address {
         // The table continues in the destination. Without the file, no delayed request can register it.
         store.delete(pending).await?;
         if entry.load().await?.is_none_or(|other| other.metadata.uuid() != last.metadata.uuid()) {
-            create_version(store, seal.version + 1, last.content).await?;
+            create_version(&store, seal.version + 1, last.content).await?;
         }
         Err(rejection)
     }
@@ -90,7 +92,7 @@ fn taken(entry: &Entry) -> Error {
 }
 
 /// Seals the table, unless it is sealed or does not exist.
-async fn seal(store: &Store, entry: &Entry) -> Result<Option<Seal>, Error> {
+async fn seal(store: &mut Store, entry: &Entry) -> Result<Option<Seal>, Error> {
     loop {
         let last = match Version::latest(store).await {
             Ok(Some(last)) => last,
@@ -99,6 +101,7 @@ async fn seal(store: &Store, entry: &Entry) -> Result<Option<Seal>, Error> {
             Err(error) => return Err(error),
         };
         last.progress()?;
+        store.configure(&last, None)?;
         let metadata =
             last.metadata.clone().into_builder(None).set_properties(properties())?.build()?.metadata;
         let mut metadata = serde_json::to_value(metadata)?;

@@ -118,7 +118,7 @@ impl World {
         MockCatalog::new(self.root())
     }
 
-    fn root(&self) -> Store {
+    pub(super) fn root(&self) -> Store {
         Store::new(self.objects.clone(), Path::default(), &self.url)
     }
 
@@ -200,8 +200,8 @@ impl World {
     }
 
     pub(super) async fn scan(&self, table: &str, filter: Predicate) -> Vec<Row> {
-        let (store, memory) = (self.store(table), FileIO::new_with_memory());
-        for url in self.files(table, "").await {
+        let (store, memory) = (self.root(), FileIO::new_with_memory());
+        for url in store.list().await.unwrap().into_iter().map(|file| file.url) {
             memory.new_output(&url).unwrap().write(store.get(&url).await.unwrap()).await.unwrap();
         }
         let name = TableIdent::from_strs(["caudal", table]).unwrap();
@@ -227,7 +227,7 @@ impl World {
 
     /// The files that a table's snapshots refer to, sorted. Fails if one of them does not exist.
     pub(super) async fn referenced(&self, table: &str) -> Vec<String> {
-        let (store, mut urls) = (self.store(table), Vec::new());
+        let (store, mut urls) = (self.root(), Vec::new());
         for snapshot in self.version(table).await.metadata.snapshots() {
             urls.push(snapshot.manifest_list().to_owned());
             for listed in read_list(&store, snapshot.manifest_list()).await.unwrap() {
