@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_lake_decode::{declared_names, siblings};
+use caudal_lake_decode::{case_variants, declared_names, siblings};
 use caudal_lake_table::Version;
 use indicatif::HumanCount;
 use serde::Serialize;
@@ -16,6 +16,8 @@ pub(crate) struct Caveats {
     pub(crate) siblings: BTreeMap<String, Vec<String>>,
     #[serde(skip)]
     declared: BTreeSet<String>,
+    #[serde(skip)]
+    case_variants: BTreeMap<String, String>,
 }
 
 impl Caveats {
@@ -25,6 +27,7 @@ impl Caveats {
             only_in_rest: version.unfit(),
             siblings: siblings(schema),
             declared: declared_names(schema),
+            case_variants: case_variants(schema),
         }
     }
 
@@ -62,6 +65,13 @@ impl Caveats {
                 lines.push(format!(
                     "column {column:?}: values of other types are in {}{advice}",
                     names.join(", ")
+                ));
+            }
+        }
+        for (column, first) in &self.case_variants {
+            if !earlier.case_variants.contains_key(column) {
+                lines.push(format!(
+                    "column {first:?}: values of the same key in another case are in {column:?}"
                 ));
             }
         }

@@ -4,6 +4,7 @@ mod leaf;
 mod nested;
 mod rest;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::builder::StringBuilder;
@@ -13,8 +14,10 @@ use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::Schema;
 
 use crate::limits::cells_max;
+use crate::names::Name;
 use crate::parsed::Parsed;
 use crate::source::{self, Source, SourceColumn, is_source_column};
+use crate::spellings::{Merge, ORIGINAL_NAMES};
 use crate::unchanged::Unchanged;
 use crate::value::Value;
 use nested::{Filling, StructColumns};
@@ -33,6 +36,8 @@ pub struct Rows {
     pub rest_rows: usize,
     /// The fields that hold Debezium's placeholder, ordered by row.
     pub unchanged: Vec<Unchanged>,
+    /// For each name that is stored in another case, a field that it has been merged with.
+    pub merged: BTreeMap<Box<str>, String>,
 }
 
 /// Returns `None` as soon as a name differs from that of a column only in case, unless the rows have been respelled.
@@ -42,6 +47,7 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> ice
     let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
     let mut columns = StructColumns::new(&payload);
     let mut rest = StringBuilder::with_capacity(0, 0);
+    let mut merged = BTreeMap::new();
     for row in rows {
         filling.cells_left = cells_max(row.bytes);
         let mut inexact = columns.append(&row.members, parsed.shape_of(row), &mut filling);
@@ -49,6 +55,14 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> ice
             return Ok(None);
         }
         row.source.add_inexact(&mut inexact);
+        let mut originals = Vec::new();
+        for Merge { path, original } in &row.merges {
+            originals.push((Name::plain(path), Value::Text((**original).into())));
+            merged.entry(original.clone()).or_insert_with(|| path.clone());
+        }
+        if !originals.is_empty() {
+            inexact.push((Name::plain(ORIGINAL_NAMES), Value::Object(originals)));
+        }
         rest.append_option((!inexact.is_empty()).then(|| Value::Object(inexact).to_json()));
     }
     let rest: ArrayRef = Arc::new(rest.finish());
@@ -69,7 +83,7 @@ pub(crate) fn build(parsed: &Parsed, schema: &Schema, is_respelled: bool) -> ice
         .enumerate()
         .flat_map(|(row, of)| of.unchanged.iter().map(move |field| Unchanged { row, field: field.clone() }));
     let rest_rows = rest.len() - rest.null_count();
-    Ok(Some(Rows { batch, has_unfit, needs_columns, rest_rows, unchanged: unchanged.collect() }))
+    Ok(Some(Rows { batch, has_unfit, needs_columns, rest_rows, unchanged: unchanged.collect(), merged }))
 }
 
 fn rest_position(schema: &Schema) -> iceberg::Result<usize> {

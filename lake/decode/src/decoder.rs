@@ -194,6 +194,7 @@ impl Chunk<'_> {
             shape: has_shape.then(|| self.parsed.shapes.len() - 1),
             bytes: record.value.as_ref().map_or(0, Bytes::len),
             unchanged,
+            merges: Vec::new(),
         });
     }
 }

@@ -42,7 +42,7 @@ pub use declarations::{DeclarationError, declared_names};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
 pub use evolve::{Constraints, Evidence, Evolution, Rewrite};
 pub use key::{Key, KeyEncoding, KeyFormat, KeyReader};
-pub use names::siblings;
+pub use names::{case_variants, siblings};
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};
 pub use source::{SourceColumn, initial_schema};

@@ -199,6 +199,24 @@ pub fn siblings(schema: &Schema) -> BTreeMap<String, Vec<String>> {
     found
 }
 
+/// For each nested column whose key differs only in case from that of an earlier column, the full name of that one.
+pub fn case_variants(schema: &Schema) -> BTreeMap<String, String> {
+    let full_name = |column: &NestedField| schema.name_by_field_id(column.id).unwrap_or_default().to_owned();
+    let mut found = BTreeMap::new();
+    for parent in schema.field_id_to_fields().values() {
+        let columns = children(&parent.field_type);
+        let mut earlier = ColumnIndex::default();
+        for (position, column) in columns.iter().enumerate() {
+            let name = Name::of_column(column);
+            if let (None, Some(first)) = (earlier.find(&name), earlier.find_other_case(&name)) {
+                found.insert(full_name(column), full_name(&columns[first]));
+            }
+            earlier.insert_name(name, position);
+        }
+    }
+    found
+}
+
 /// The names that are in use within one struct, ignoring case as SQL does.
 #[derive(Debug, Default)]
 pub(crate) struct TakenNames(HashSet<String>);

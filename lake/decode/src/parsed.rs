@@ -15,7 +15,7 @@ use crate::key::Key;
 use crate::names::Name;
 use crate::shape::Shape;
 use crate::source::Source;
-use crate::spellings::{Learn, Spellings};
+use crate::spellings::{Learn, Merge, Spellings};
 use crate::undecodable::Cause;
 use crate::value::Members;
 
@@ -55,6 +55,7 @@ pub(crate) struct Row {
     pub(crate) bytes: usize,
     /// The fields that hold Debezium's placeholder.
     pub(crate) unchanged: Vec<Arc<Name>>,
+    pub(crate) merges: Vec<Merge>,
 }
 
 /// Decoded records. They do not depend on a table's schema.

@@ -1,9 +1,11 @@
 //! Gives the fields of records the spelling of their columns, because SQL engines ignore the case of names.
 //!
 //! A name that has a column keeps it. Any other takes the first name that differs from it only in case, unless its object also has
-//! that one. This happens before rows are built, so `_rest` agrees with the columns, and all other code compares names exactly.
+//! that one. Nested keys are often data, so they do that only for a declared field. The row records its own spellings.
+//! This happens before rows are built, so `_rest` agrees with the columns, and all other code compares names exactly.
 
 use std::collections::HashMap;
+use std::fmt::Write;
 use std::sync::Arc;
 
 use iceberg::spec::{NestedField, Schema, Type};
@@ -14,6 +16,17 @@ use crate::parsed::Row;
 use crate::shape::Shape;
 use crate::source::is_source_column;
 use crate::value::Value;
+
+/// The member of `_rest` that has the original spellings of a row's fields.
+pub(crate) const ORIGINAL_NAMES: &str = "_src_names";
+
+/// A field of a record that is stored under a name in another case.
+#[derive(Debug, Clone)]
+pub(crate) struct Merge {
+    /// The stored names and the list indexes that lead to it, joined by dots.
+    pub(crate) path: String,
+    pub(crate) original: Box<str>,
+}
 
 /// Which names without a column become known.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,6 +49,7 @@ pub(crate) struct Spellings {
     pub(crate) is_seen: bool,
     is_map: bool,
     is_declared: bool,
+    is_row: bool,
 }
 
 /// One pass over records.
@@ -43,11 +57,24 @@ struct Pass {
     learn: Learn,
     /// A second spelling has become a field of its own, which earlier records may also belong to.
     has_split: bool,
+    /// The path of the current object, with a final dot.
+    path: String,
+    /// Those of the current row.
+    merges: Vec<Merge>,
+}
+
+impl Pass {
+    fn within(&mut self, step: impl std::fmt::Display, visit: impl FnOnce(&mut Pass)) {
+        let length = self.path.len();
+        write!(self.path, "{step}.").expect("invariant: a string accepts any text");
+        visit(self);
+        self.path.truncate(length);
+    }
 }
 
 impl Spellings {
     pub(crate) fn of(schema: &Schema) -> Spellings {
-        let mut row = Spellings::default();
+        let mut row = Spellings { is_row: true, ..Spellings::default() };
         let payload = schema.as_struct().fields().iter().filter(|column| !is_source_column(column));
         payload.for_each(|column| row.add_column(column));
         row
@@ -86,10 +113,12 @@ impl Spellings {
     pub(crate) fn respell(&mut self, shapes: &[Shape], rows: &[Row], learn: Learn) -> (Vec<Shape>, Vec<Row>) {
         loop {
             let (mut shapes, mut rows) = (shapes.to_vec(), rows.to_vec());
-            let mut pass = Pass { learn, has_split: false };
+            let mut pass = Pass { learn, has_split: false, path: String::new(), merges: Vec::new() };
             shapes.iter_mut().for_each(|shape| self.shape(shape, &mut pass));
+            pass.merges.clear();
             for row in &mut rows {
                 self.members(&mut row.members, &mut pass, Value::is_empty, Spellings::value);
+                row.merges = std::mem::take(&mut pass.merges);
                 if !row.unchanged.is_empty() {
                     let unchanged = row.members.iter().filter(|(_, value)| is_placeholder(value));
                     row.unchanged = unchanged.map(|(name, _)| name.clone()).collect();
@@ -116,12 +145,27 @@ impl Spellings {
     fn value(&mut self, value: &mut Value, pass: &mut Pass) {
         match value {
             Value::Object(entries) if self.is_map => {
-                entries.iter_mut().for_each(|(_, item)| self.items().value(item, pass));
+                for (key, item) in entries {
+                    pass.within(&key.text, |pass| self.items().value(item, pass));
+                }
             }
             Value::Object(members) => self.members(members, pass, Value::is_empty, Spellings::value),
-            Value::List(elements) => elements.iter_mut().for_each(|item| self.items().value(item, pass)),
+            Value::List(elements) => {
+                for (index, item) in elements.iter_mut().enumerate() {
+                    pass.within(index, |pass| self.items().value(item, pass));
+                }
+            }
             _ => {}
         }
+    }
+
+    fn has_declaration(&self) -> bool {
+        self.is_declared || self.fields.iter().chain(self.items.as_deref()).any(Spellings::has_declaration)
+    }
+
+    /// The known field that takes the values of an unknown name.
+    fn find_other(&self, name: &Name) -> Option<usize> {
+        self.index.find_other_case(name).filter(|&at| self.is_row || self.fields[at].has_declaration())
     }
 
     fn members<T>(
@@ -136,9 +180,11 @@ impl Spellings {
         let mut taken: HashMap<usize, Arc<Name>> = exact.collect();
         for (name, member) in members {
             let is_new = pass.learn == Learn::All || (pass.learn == Learn::WithValues && !is_empty(member));
-            let position = match self.index.find(name).ok_or_else(|| self.index.find_other_case(name)) {
+            let position = match self.index.find(name).ok_or_else(|| self.find_other(name)) {
                 Ok(position) => position,
                 Err(Some(other)) if taken.entry(other).or_insert_with(|| name.clone()).text == name.text => {
+                    let path = format!("{}{}", pass.path, self.fields[other].text);
+                    pass.merges.push(Merge { path, original: name.text.clone() });
                     *name = Arc::new(Name { text: self.fields[other].text.clone(), ..(**name).clone() });
                     other
                 }
@@ -152,7 +198,7 @@ impl Spellings {
             let field = &mut self.fields[position];
             field.is_seen = true;
             if !field.is_declared {
-                descend(field, member, pass);
+                pass.within(&name.text, |pass| descend(field, member, pass));
             }
         }
     }

@@ -139,6 +139,8 @@ pub struct Writer {
     /// The columns whose old values a rewrite could not convert.
     inexact: BTreeSet<i32>,
     has_warned_of_size: bool,
+    /// The names whose merge with another spelling has been logged. In lower case, so the columns bound their number.
+    merged_names: HashSet<String>,
     has_declared: bool,
     /// The schema before this writer's declarations, until they have been compared with records.
     undeclared: Option<SchemaRef>,
@@ -185,6 +187,7 @@ impl Writer {
             deletes: DeleteCache::default(),
             inexact: BTreeSet::new(),
             has_warned_of_size: false,
+            merged_names: HashSet::new(),
             has_declared: false,
             cleaners: [Cleaner::new(retention), Cleaner::new(retention)],
             maintenance,
@@ -283,6 +286,7 @@ impl Writer {
         let KeyState { epoch, rules, .. } = self.key_state()?;
         self.keys.set_rules(rules);
         let rows = self.rows(parsed).await?;
+        self.warn_of_merges(&rows);
         let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
         if !parsed.dead_letters.is_empty() {
             let letters = parsed.dead_letters.iter().map(|letter| (&letter.record, letter.reason.as_str()));

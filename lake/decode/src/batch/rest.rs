@@ -15,6 +15,7 @@ use crate::json::JsonParser;
 use crate::limits::{NAME_BYTES_MAX, cells_max};
 use crate::names::Name;
 use crate::source::{SourceColumn, is_source_column};
+use crate::spellings::ORIGINAL_NAMES;
 use crate::stored::StoredColumns;
 use crate::value::{Members, Value};
 
@@ -33,8 +34,8 @@ pub fn find_unfit(
     let mut parser = JsonParser::default();
     for (row, text) in rest_of(batch, schema)?.iter().enumerate().filter(|(_, text)| text.is_some()) {
         let mut rest = parse(&mut parser, text);
-        // The source columns have approximations of these.
-        rest.retain(|(name, _)| !matches!(&*name.text, "_src_time" | "_src_headers"));
+        // The source columns have approximations of the first two, and the last is no value.
+        rest.retain(|(name, _)| !matches!(&*name.text, "_src_time" | "_src_headers" | ORIGINAL_NAMES));
         let rest = by_name(&rest);
         let stored = columns.members(row, |name| rest.contains_key(&*name.text));
         let mut fields = BTreeSet::new();

@@ -74,17 +74,6 @@ enum Json {
 const NULL: Json = Json::Literal(Value::Null);
 
 impl Json {
-    /// Within a value that is kept as a whole, a name may have the spelling of its column.
-    fn folded(&self) -> Json {
-        match self {
-            Json::Object(members) => Json::Object(
-                members.iter().map(|(name, value)| (name.to_lowercase(), value.folded())).collect(),
-            ),
-            Json::List(elements) => Json::List(elements.iter().map(Json::folded).collect()),
-            scalar => scalar.clone(),
-        }
-    }
-
     fn parse(text: &str) -> Json {
         match text.as_bytes()[0] {
             b'{' => {
@@ -173,7 +162,7 @@ fn is_exact(value: &Json, column: &Type, cell: &Value) -> bool {
             true
         }
         (_, Type::Primitive(PrimitiveType::String), Value::String(text)) => {
-            serde_json::from_str::<&RawValue>(text).is_ok() && Json::parse(text).folded() == value.folded()
+            serde_json::from_str::<&RawValue>(text).is_ok() && Json::parse(text) == *value
         }
         _ => false,
     }
@@ -188,17 +177,6 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
         };
     let payload = fields.fields().iter().filter(|field| field.id > SourceColumn::Rest as i32);
     let columns: Vec<(String, _)> = payload.map(|field| (source(field), field)).collect();
-    // Only `a` and `A` differ in nothing but case.
-    let has_column = |name: &str| columns.iter().any(|(other, _)| other == name);
-    let respelled = |(name, value): &(String, Json)| {
-        let other = if name == "a" { "A" } else { "a" };
-        let takes_other = name.eq_ignore_ascii_case(other)
-            && !has_column(name)
-            && has_column(other)
-            && members.iter().all(|(name, _)| name != other);
-        (if takes_other { other } else { name.as_str() }.to_owned(), value.clone())
-    };
-    let members = &Vec::from_iter(members.iter().map(respelled))[..];
     let names = members.iter().chain(rest).map(|(name, _)| name).chain(columns.iter().map(|(name, _)| name));
     names.collect::<BTreeSet<_>>().into_iter().all(|name| {
         let named = |members: &[(String, Json)]| {
@@ -212,7 +190,7 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
         match (&named(members)[..], column, &named(rest)[..]) {
             ([], column, []) => column.is_none(),
             ([value], Some((column, cell)), []) => is_exact(value, column, cell),
-            (values, _, rest) if values.iter().map(Json::folded).eq(rest.iter().map(Json::folded)) => true,
+            (values, _, rest) if values == rest => true,
             ([Json::Object(members)], Some((Type::Struct(fields), cell)), [Json::Object(rest)]) => {
                 is_kept(members, fields, cell, rest)
             }
@@ -222,11 +200,25 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
 }
 
 fn row_is_kept(document: &str, schema: &Schema, cells: &Value) -> bool {
-    let members = match Json::parse(document) {
+    let mut members = match Json::parse(document) {
         Json::Object(members) => members,
         other => vec![("value".to_owned(), other)],
     };
-    let Json::Object(rest) = Json::parse(cells["_rest"].as_str().unwrap_or("{}")) else { return false };
+    let Json::Object(mut rest) = Json::parse(cells["_rest"].as_str().unwrap_or("{}")) else { return false };
+    // A name may only change as the row itself says.
+    for (_, originals) in rest.extract_if(.., |(name, _)| name == "_src_names") {
+        let Json::Object(originals) = originals else { return false };
+        for (name, _) in &mut members {
+            if originals.iter().any(|(stored, _)| stored == name) {
+                return false;
+            }
+            if let Some((stored, _)) =
+                originals.iter().find(|(_, original)| *original == Json::Literal(json!(name)))
+            {
+                name.clone_from(stored);
+            }
+        }
+    }
     is_kept(&members, schema.as_struct(), cells, &rest)
 }
 

@@ -4,16 +4,35 @@ use super::changes::structure;
 use super::*;
 
 #[test]
-fn a_name_in_another_case_takes_the_same_column_at_every_level() {
-    let documents = [r#"{"Total":1,"O":{"É":[{"X":1}]}}"#, r#"{"total":2.5,"o":{"é":[{"x":2},{"x":""}]}}"#];
+fn only_a_top_level_name_in_another_case_shares_a_column_and_its_spelling_is_kept() {
+    let documents = [r#"{"Total":1,"É":[{"X":1}]}"#, r#"{"total":2.5,"é":[{"x":2}]}"#];
     for size in [1, 2] {
         let mut table = Table::declaring(&[]);
         let loaded = documents.chunks(size).map(|chunk| table.load(chunk)).last().unwrap();
-        assert_eq!(table.columns(), "Total=double O=struct<É=list<struct<X=long>>>");
-        let rest = r#"{"O":{"É":[{"X":2},{"X":""}]}}"#;
-        let expected = json!({"Total": 2.5, "O": {"É": [{"X": 2}, {"X": null}]}, "_rest": rest});
+        assert_eq!(table.columns(), "Total=double É=list<struct<X=long x_2=long>>");
+        let rest = r#"{"_src_names":{"Total":"total","É":"é"}}"#;
+        let expected = json!({"Total": 2.5, "É": [{"X": null, "x_2": 2}], "_rest": rest});
         assert_eq!(loaded.payload().as_array().unwrap().last().unwrap(), &expected);
+        assert!(loaded.unfit.is_empty());
     }
+}
+
+#[test]
+fn a_declared_nested_field_matches_in_any_case_and_its_spelling_is_kept() {
+    let mut table = Table::declaring(&[]);
+    table.load(&[r#"{"items":[{"id":1,"k":1}]}"#]);
+    table.decoder = Table::declaring(&["items.id=long"]).decoder;
+    let loaded = table.load(&[r#"{"items":[{"id":2},{"ID":3,"K":4}]}"#]);
+    assert_eq!(table.columns(), "items=list<struct<id=long k=long K_2=long>>");
+    assert_eq!(loaded.payload()[0]["_rest"], r#"{"_src_names":{"items.1.id":"ID"}}"#);
+}
+
+#[test]
+fn declaring_both_spellings_ends_their_merge() {
+    let mut table = Table::declaring(&[]);
+    table.load(&[r#"{"t":1}"#, r#"{"T":2}"#]);
+    table.decoder = Table::declaring(&["t=long", "T=long"]).decoder;
+    assert_eq!(table.load(&[r#"{"t":3}"#, r#"{"T":4}"#]).payload(), json!([{"t": 3}, {"T_2": 4}]));
 }
 
 #[test]
@@ -23,7 +42,10 @@ fn two_spellings_in_one_record_are_two_fields_from_then_on() {
     assert_eq!(loaded.payload(), json!([{"Total": 1}, {"total_2": 2.5}, {"Total": 4, "total_2": 3.0}]));
     // Releases 0.3.0 and 0.4.0 created the same columns if the spellings were in different records.
     let loaded = table.load(&[r#"{"total":5}"#, r#"{"TOTAL":6}"#, r#"{"TOTAL":7,"total":8}"#]);
-    assert_eq!(loaded.payload(), json!([{"total_2": 5.0}, {"Total": 6}, {"Total": 7, "total_2": 8.0}]));
+    let rest = r#"{"_src_names":{"Total":"TOTAL"}}"#;
+    let expected =
+        json!([{"total_2": 5.0}, {"Total": 6, "_rest": rest}, {"Total": 7, "total_2": 8.0, "_rest": rest}]);
+    assert_eq!(loaded.payload(), expected);
 }
 
 #[test]
@@ -39,7 +61,7 @@ fn a_writers_schema_in_another_case_keeps_its_types_and_its_placeholders() {
         .load_records(&[envelope("code", "string", json!("2")), envelope("CODE", "string", placeholder)]);
     assert_eq!(
         (table.columns().as_str(), &loaded.payload()[0]),
-        ("Code=int Code_2=string", &json!({"Code_2": "2"}))
+        ("Code=int Code_2=string", &json!({"Code_2": "2", "_rest": r#"{"_src_names":{"Code":"code"}}"#}))
     );
     assert_eq!(loaded.rows.unchanged[0].columns(&table.schema).len(), 2);
 }
@@ -48,7 +70,8 @@ fn a_writers_schema_in_another_case_keeps_its_types_and_its_placeholders() {
 fn maps_and_json_text_keep_the_case_of_their_keys() {
     let mut table = Table::declaring(&["m=map<string,long>", "j=json"]);
     let loaded = table.load(&[r#"{"m":{"k":1},"j":{"k":1}}"#, r#"{"M":{"K":2},"J":{"K":2}}"#]);
-    assert_eq!(loaded.payload()[1], json!({"m": [["K", 2]], "j": r#"{"K":2}"#}));
+    let rest = r#"{"_src_names":{"m":"M","j":"J"}}"#;
+    assert_eq!(loaded.payload()[1], json!({"m": [["K", 2]], "j": r#"{"K":2}"#, "_rest": rest}));
 }
 
 #[test]

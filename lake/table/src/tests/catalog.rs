@@ -214,7 +214,7 @@ async fn every_column_is_found_under_the_id_that_the_catalog_has_assigned() {
     member.load(std::slice::from_ref(&bad)).await.unwrap();
     member.put("k", r#"{"n": 1, "big": 0.1234567890123456789}"#).await;
     world.member(&[0]).await.put("k", r#"{"n": "", "BIG": "__debezium_unavailable_value"}"#).await;
-    let rest = r#"{"n":"","big":0.1234567890123456789}"#;
+    let rest = r#"{"n":"","_src_names":{"big":"BIG"},"big":0.1234567890123456789}"#;
     assert_eq!(world.select("t", &["_src_offset", "_rest"]).await, [format!("2 {rest}")]);
     let version = world.version("t").await;
     assert_eq!(version.metadata.current_schema().field_id_by_name("_src_partition"), Some(9));

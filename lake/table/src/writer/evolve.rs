@@ -68,6 +68,17 @@ impl Writer {
         }
     }
 
+    pub(super) fn warn_of_merges(&mut self, rows: &Rows) {
+        for (original, stored) in &rows.merged {
+            if self.merged_names.insert(original.to_lowercase()) {
+                tracing::warn!(
+                    "the field {original:?} shares the column of {stored:?}, because SQL ignores case; _src_names in _rest \
+                     has each row's spelling; if they are different fields, declare both with --column"
+                );
+            }
+        }
+    }
+
     /// Commits the schema that these records need, as far as that is possible, and returns their rows in it.
     pub(super) async fn rows(&mut self, parsed: &Parsed) -> Result<Rows, Error> {
         if parsed.row_count() > 0 {

@@ -1,0 +1,23 @@
+"""The names of fields survive, whatever their columns are called."""
+
+
+def test_nested_keys_that_differ_in_case_stay_distinct(lake):
+    lake.create()
+    lake.produce({"clicks": {"aB3": 1}}, {"clicks": {"Ab3": 20}})
+    assert 'another case are in "clicks.Ab3_2"' in lake.load()
+    assert lake.rows("clicks") == [({"aB3": 1, "Ab3_2": None},), ({"aB3": None, "Ab3_2": 20},)]
+    lake.load("--column", "clicks=map<string,long>")
+    assert lake.rows("clicks", "_rest") == [([("aB3", 1)], None), ([("Ab3", 20)], None)]
+
+
+def test_a_merge_of_fields_is_logged_once_and_can_be_undone_by_a_query(lake):
+    lake.create(2)
+    lake.produce({"t": 1})
+    lake.load()
+    for partition in "01":
+        lake.produce({"T": 100}, options=("-p", partition))
+    assert lake.load().count('"T" shares the column of "t"') == 1
+    lake.produce({"t": 2, "T": 100})
+    lake.load()
+    assert lake.query("SELECT sum(t) AS n FROM t WHERE (_rest ->> '$._src_names.t') IS NULL").to_pylist() == [{"n": 3}]
+    assert lake.status()["only_in_rest"] == {}
