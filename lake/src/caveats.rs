@@ -22,7 +22,8 @@ pub(crate) struct Caveats {
 
 impl Caveats {
     pub(crate) fn of(version: &Version) -> Caveats {
-        let schema = version.metadata.current_schema();
+        // A writer reports a damaged mapping.
+        let schema = &version.mapped_schema().unwrap_or_else(|_| version.metadata.current_schema().clone());
         Caveats {
             only_in_rest: version.unfit(),
             siblings: siblings(schema),

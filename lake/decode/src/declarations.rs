@@ -57,6 +57,13 @@ pub fn declared_names(schema: &Schema) -> BTreeSet<String> {
     names
 }
 
+/// The id of the oldest column for the field with this full name, in any case.
+pub fn column_of_field(schema: &Schema, name: &str) -> Option<i32> {
+    let name = name.to_lowercase();
+    let matching = columns(schema).into_iter().filter(|(path, _)| path.join(".").to_lowercase() == name);
+    matching.map(|(_, column)| column.id).min()
+}
+
 fn innermost(declared: &Declared) -> &Shape {
     std::iter::successors(Some(&declared.shape), |shape| shape.item()).last().unwrap_or(&declared.shape)
 }

@@ -181,7 +181,7 @@ fn map_of(value: Type) -> Type {
 }
 
 /// A list or a map with another type for its items.
-fn with_item(column: &Type, change: impl FnOnce(&NestedField) -> Option<Type>) -> Option<Type> {
+pub(crate) fn with_item(column: &Type, change: impl FnOnce(&NestedField) -> Option<Type>) -> Option<Type> {
     let changed = |item: &NestedField| {
         Some(NestedFieldRef::new(NestedField { field_type: Box::new(change(item)?), ..item.clone() }))
     };

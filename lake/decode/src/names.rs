@@ -1,7 +1,7 @@
 //! Which column a field belongs to, and what a new column is called.
 //!
 //! A column is normally named after its field. If it cannot be, or if the field is identified by a Protobuf number, the column's
-//! comment records the field. The schema alone therefore determines the mapping, for every writer and after every restart.
+//! comment records the field. `mapping.rs` restores these comments after the table's owner has changed a name or a comment.
 //! If several columns have the same field, those after the first are its siblings, for values of other types.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -53,7 +53,7 @@ impl Note {
     }
 
     /// The note of a comment, and the text after it.
-    fn split(comment: Option<&str>) -> (Note, &str) {
+    pub(crate) fn split(comment: Option<&str>) -> (Note, &str) {
         let comment = comment.unwrap_or_default();
         match comment.split_once(". ").unwrap_or((comment, "")) {
             (BLANK_NOTE, rest) => (Note::Blank, rest),
@@ -105,13 +105,19 @@ impl Name {
 
     /// The field that a column was created for.
     pub(crate) fn of_column(column: &NestedField) -> Name {
-        let (_, comment) = Note::split(column.doc.as_deref());
+        Name::of_comment(column.doc.as_deref(), &column.name)
+    }
+
+    /// The field that a comment names, or else `default`.
+    pub(crate) fn of_comment(comment: Option<&str>, default: &str) -> Name {
+        let (_, comment) = Note::split(comment);
         let (tag, source) = comment.split_once(SOURCE_PREFIX).unwrap_or((comment, ""));
         let tag = tag.strip_prefix(TAG_PREFIX).and_then(|tag| {
-            let (number, message) = tag.trim_end_matches(['.', ' ']).split_once(" of ")?;
+            let (number, message) = tag.split_once(" of ")?;
+            let message = message.split_whitespace().next()?.trim_end_matches('.');
             Some(Tag { message: message.into(), number: number.parse().ok()? })
         });
-        let text = serde_json::from_str(source).unwrap_or_else(|_| column.name.as_str().into());
+        let text = serde_json::from_str(source).unwrap_or_else(|_| default.into());
         Name { text, aliases: Vec::new(), tag }
     }
 
@@ -129,6 +135,8 @@ pub(crate) struct ColumnIndex {
     by_text: HashMap<Box<str>, (usize, Option<Tag>)>,
     by_tag: HashMap<Tag, usize>,
     by_lower_case: HashMap<String, Box<str>>,
+    /// The fields of the columns that the table's owner has renamed, by their new names.
+    by_new_name: HashMap<String, Box<str>>,
     /// By the position of their field's first column.
     pub(crate) siblings: BTreeMap<usize, Vec<usize>>,
 }
@@ -141,7 +149,31 @@ impl ColumnIndex {
     }
 
     pub(crate) fn insert(&mut self, column: &NestedField, position: usize) {
-        self.insert_name(Name::of_column(column), position);
+        let name = Name::of_column(column);
+        self.note_rename(&column.name, &name);
+        self.insert_name(name, position);
+    }
+
+    /// Remembers a column's name, unless it is one that the field could have been given here.
+    pub(crate) fn note_rename(&mut self, column_name: &str, field: &Name) {
+        let base = valid_name(&field.text);
+        let suffix =
+            column_name.strip_prefix(&base).or_else(|| column_name.strip_prefix(&base.to_lowercase()));
+        let is_counter = |part: &str| part.parse::<u16>().is_ok();
+        let is_generated = |suffix: &str| {
+            suffix.is_empty()
+                || suffix.strip_prefix('_').is_some_and(|numbers| numbers.split('_').all(is_counter))
+        };
+        if !suffix.is_some_and(is_generated) {
+            self.by_new_name.insert(column_name.to_owned(), field.text.clone());
+            self.by_lower_case.entry(column_name.to_lowercase()).or_insert_with(|| field.text.clone());
+        }
+    }
+
+    /// The first column of the field whose column has been given this name. Producers may follow such a rename.
+    pub(crate) fn find_renamed(&self, name: &Name) -> Option<usize> {
+        let text = self.by_new_name.get(&*name.text)?.clone();
+        self.find(&Name { text, aliases: Vec::new(), tag: name.tag.clone() })
     }
 
     pub(crate) fn insert_name(&mut self, name: Name, position: usize) {
@@ -177,7 +209,7 @@ impl ColumnIndex {
         })
     }
 
-    /// The first column whose field's name equals this one if case is ignored.
+    /// The first column whose field's name, or whose new name, equals this one if case is ignored.
     pub(crate) fn find_other_case(&self, name: &Name) -> Option<usize> {
         let text = self.by_lower_case.get(&name.text.to_lowercase())?.clone();
         self.find(&Name { text, aliases: Vec::new(), tag: name.tag.clone() })
@@ -232,13 +264,9 @@ impl TakenNames {
         self.0.insert(name.to_uppercase().to_lowercase())
     }
 
-    /// Takes a free name that resembles `text`. A dot would be ambiguous, because Iceberg joins nested names with dots.
+    /// Takes a free name that resembles `text`.
     pub(crate) fn take(&mut self, text: &str) -> String {
-        let base = if text.is_empty() {
-            "_".to_owned()
-        } else {
-            text.replace(|c: char| c == '.' || c.is_control(), "_")
-        };
+        let base = valid_name(text);
         let (mut name, mut suffix) = (base.clone(), 1);
         while !self.insert(&name) {
             suffix += 1;
@@ -246,4 +274,9 @@ impl TakenNames {
         }
         name
     }
+}
+
+/// A dot would be ambiguous, because Iceberg joins nested names with dots.
+fn valid_name(text: &str) -> String {
+    if text.is_empty() { "_".to_owned() } else { text.replace(|c: char| c == '.' || c.is_control(), "_") }
 }

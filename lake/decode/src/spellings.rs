@@ -2,6 +2,7 @@
 //!
 //! A name that has a column keeps it. Any other takes the first name that differs from it only in case, unless its object also has
 //! that one. Nested keys are often data, so they do that only for a declared field. The row records its own spellings.
+//! Likewise, a name without a column takes that of the field whose column has been renamed to it.
 //! This happens before rows are built, so `_rest` agrees with the columns, and all other code compares names exactly.
 
 use std::collections::HashMap;
@@ -82,6 +83,7 @@ impl Spellings {
 
     fn add_column(&mut self, column: &NestedField) {
         let name = Name::of_column(column);
+        self.index.note_rename(&column.name, &name);
         let position = self.index.find(&name).unwrap_or_else(|| self.add(&name));
         self.fields[position].is_declared |= matches!(Note::of_column(column), Note::Declared(_));
         self.fields[position].add_type(&column.field_type);
@@ -165,7 +167,8 @@ impl Spellings {
 
     /// The known field that takes the values of an unknown name.
     fn find_other(&self, name: &Name) -> Option<usize> {
-        self.index.find_other_case(name).filter(|&at| self.is_row || self.fields[at].has_declaration())
+        let ignores_case = |&at: &usize| self.is_row || self.fields[at].has_declaration();
+        self.index.find_renamed(name).or_else(|| self.index.find_other_case(name).filter(ignores_case))
     }
 
     fn members<T>(
@@ -183,8 +186,10 @@ impl Spellings {
             let position = match self.index.find(name).ok_or_else(|| self.find_other(name)) {
                 Ok(position) => position,
                 Err(Some(other)) if taken.entry(other).or_insert_with(|| name.clone()).text == name.text => {
-                    let path = format!("{}{}", pass.path, self.fields[other].text);
-                    pass.merges.push(Merge { path, original: name.text.clone() });
+                    if self.index.find_renamed(name).is_none() {
+                        let path = format!("{}{}", pass.path, self.fields[other].text);
+                        pass.merges.push(Merge { path, original: name.text.clone() });
+                    }
                     *name = Arc::new(Name { text: self.fields[other].text.clone(), ..(**name).clone() });
                     other
                 }

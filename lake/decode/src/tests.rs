@@ -90,6 +90,7 @@ impl Table {
         let evolution = parsed.evolve(evidence, &self.schema, &constraints)?;
         // The schema must survive the metadata file.
         self.schema = serde_json::from_value(json!(evolution.schema)).unwrap();
+        self.check_mapping();
         assert_eq!(evolution.last_column_id, self.schema.highest_field_id());
         assert!(self.may_rewrite || evolution.rewrite.is_none());
         assert!(
@@ -98,6 +99,16 @@ impl Table {
             self.columns()
         );
         evolution.rewrite
+    }
+
+    /// The mapping must restore what a description of every column has erased.
+    fn check_mapping(&self) {
+        let describe = |column: &mut NestedField| column.doc = Some("A description".to_owned());
+        let described = mapping::edited(&self.schema, &describe).unwrap();
+        let recorded: Mapping = serde_json::from_value(json!(Mapping::of(&self.schema))).unwrap();
+        assert_eq!(recorded.apply(&[], &described).unwrap(), self.schema);
+        assert_eq!(with_comments_of(&self.schema, &described).unwrap(), described);
+        assert_eq!(Mapping::default().apply(&[], &self.schema).unwrap(), self.schema);
     }
 
     fn cells(&self, batch: &RecordBatch) -> Vec<Value> {

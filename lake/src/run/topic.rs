@@ -131,7 +131,7 @@ async fn declare(job: &Job, writer: &mut Writer, logs: &Ranges) -> Result<(), Er
         writer.warn_of_unmatched(&declarations);
     }
     if is_behind || !job.options.exit_at_end {
-        declarations.postpone_ambiguous(writer.version().metadata.current_schema());
+        declarations.postpone_ambiguous(&*writer.version().mapped_schema()?);
     }
     Ok(writer.declare(&declarations).await?)
 }

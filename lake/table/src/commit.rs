@@ -122,10 +122,11 @@ impl Draft {
             .build();
         properties.insert(SEQUENCE_NUMBER.to_owned(), sequence_number.to_string());
         properties.extend(update.properties);
-        let mut metadata = table.next_metadata().set_properties(properties)?;
-        if let Some(schema) = update.schema {
-            metadata = metadata.add_current_schema(schema.as_ref().clone())?;
-        }
+        let metadata = match update.schema {
+            Some(schema) => table.next_metadata_with(&schema)?,
+            None => table.next_metadata(),
+        };
+        let metadata = metadata.set_properties(properties)?;
         match table.advance(metadata.set_branch_snapshot(snapshot, MAIN_BRANCH)?, manifests).await? {
             Attempt::Won => table.write_hint().await.map(|()| true),
             Attempt::Lost => {

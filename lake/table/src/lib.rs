@@ -4,6 +4,7 @@
 //! and does the maintenance. Any number of writers may share a table: docs/internals/lake.md describes the protocol.
 
 mod clock;
+mod columns;
 mod commit;
 mod conform;
 mod data_file;

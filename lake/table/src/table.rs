@@ -47,6 +47,7 @@ pub(crate) struct Table {
     pub(crate) store: Store,
     entry: Option<Entry>,
     pub(crate) version: Version,
+    schema: SchemaRef,
     pub(crate) progress: Progress,
     /// The manifests of the current snapshot.
     pub(crate) manifests: Vec<LiveManifest>,
@@ -89,6 +90,7 @@ impl Table {
             store,
             entry: address.entry,
             version: version.clone(),
+            schema: version.mapped_schema()?,
             progress: Progress::default(),
             manifests: Vec::new(),
         };
@@ -105,8 +107,9 @@ impl Table {
         &self.version.metadata
     }
 
+    /// The [`Version::mapped_schema`].
     pub(crate) fn schema(&self) -> &SchemaRef {
-        self.metadata().current_schema()
+        &self.schema
     }
 
     /// The data files and delete files of the current snapshot.
@@ -184,7 +187,9 @@ impl Table {
     }
 
     fn move_to(&mut self, version: Version, manifests: Vec<LiveManifest>) -> Result<(), Error> {
+        let schema = version.mapped_schema()?;
         self.progress = version.progress()?;
+        self.schema = schema;
         self.version = version;
         self.manifests = manifests;
         Ok(())
@@ -197,6 +202,7 @@ impl Table {
     /// Begins the metadata of the next version. It records what later changes by the table's owner would erase.
     pub(crate) fn next_metadata(&self) -> TableMetadataBuilder {
         let mut records = HashMap::from_iter(self.store.directories_property());
+        records.extend(self.columns_property(&self.schema));
         records.retain(|key, value| self.metadata().properties().get(key) != Some(value));
         let metadata = self.metadata().clone().into_builder(Some(self.version.metadata_url()));
         metadata.set_properties(records).expect("invariant: these properties are not reserved")

@@ -1,6 +1,7 @@
 //! Writers against a store in memory that fails and pauses. The `iceberg` crate's own reader checks the tables.
 
 mod catalog;
+mod columns;
 mod credentials;
 mod destination;
 mod engines;

@@ -103,3 +103,17 @@ fn a_declaration_without_a_field_is_reported_with_the_nearest_name() {
     // A later run knows the columns, and a field may just be rare.
     assert_eq!(nearest(&table.schema), ["totl Total"]);
 }
+
+#[test]
+fn the_comments_that_an_older_release_changes_take_precedence_over_the_mapping() {
+    let mut table = Table::declaring(&["n=long"]);
+    table.load(&[r#"{"n":1,"blank":""}"#]);
+    let first = table.schema.clone();
+    table.decoder = Table::declaring(&["n=string"]).decoder;
+    table.may_rewrite = false;
+    table.load(&[r#"{"n":"x","blank":"text"}"#]);
+    assert_eq!(table.columns(), "n=long blank=string n_2=string");
+    for mapping in [Mapping::default(), Mapping::of(&first)] {
+        assert_eq!(mapping.apply(&[&first], &table.schema).unwrap(), table.schema);
+    }
+}

@@ -7,6 +7,7 @@ use arrow_array::temporal_conversions::date32_to_datetime;
 use arrow_array::types::{Date32Type, TimestampMicrosecondType};
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::Fields;
+use caudal_lake_decode::column_of_field;
 use chrono::Datelike;
 use iceberg::spec::{PrimitiveType, Schema, Transform, Type};
 use serde::Deserialize;
@@ -104,6 +105,7 @@ impl PartitionBy {
             [name, &name.replace('.', "_")]
                 .into_iter()
                 .find_map(|name| schema.field_by_name_case_insensitive(name))
+                .or_else(|| schema.field_by_id(column_of_field(schema, name)?))
         };
         let (unit, column) = match &self.call {
             Some((unit, column)) if find(&self.text).is_none() => (*unit, column),

@@ -87,7 +87,9 @@ impl Table {
     ) -> Result<Attempt, Error> {
         let mut next = metadata.clone().build()?;
         let sets_properties = next.metadata.properties() != self.metadata().properties();
-        if sets_properties && added_snapshot(&next.changes).is_none() {
+        // Every commit asserts the schema id, so a new schema fences other writers too.
+        let keeps_schema = next.metadata.current_schema_id() == self.metadata().current_schema_id();
+        if sets_properties && keeps_schema && added_snapshot(&next.changes).is_none() {
             next = metadata
                 .set_branch_snapshot(self.fence(next.metadata.current_schema_id()).await?, MAIN_BRANCH)?
                 .build()?;

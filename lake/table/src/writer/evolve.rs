@@ -86,15 +86,12 @@ impl Writer {
             self.declare(parsed).await?;
         }
         self.evolve(parsed, Evidence::Schemas).await?;
-        let (rows, schema_id) = (parsed.to_batch(self.table.schema())?, self.table.schema().schema_id());
+        let schema = self.table.schema().clone();
+        let rows = parsed.to_batch(&schema)?;
         if rows.needs_columns {
             self.evolve(parsed, Evidence::Values).await?;
         }
-        Ok(if self.table.schema().schema_id() == schema_id {
-            rows
-        } else {
-            parsed.to_batch(self.table.schema())?
-        })
+        Ok(if *self.table.schema() == schema { rows } else { parsed.to_batch(self.table.schema())? })
     }
 
     async fn evolve(&mut self, parsed: &Parsed, evidence: Evidence) -> Result<(), Error> {
@@ -103,7 +100,7 @@ impl Writer {
             parsed.evolve(evidence, self.table.schema(), &self.constraints(may_rewrite))
         {
             let Some(changes) = evolution.rewrite else {
-                if self.table.alter(self.table.next_metadata().add_current_schema(evolution.schema)?).await? {
+                if self.table.alter(self.table.next_metadata_with(&evolution.schema)?).await? {
                     break;
                 }
                 continue;
@@ -164,8 +161,9 @@ impl Writer {
     ) -> Result<bool, Error> {
         // Iceberg reuses the id of an equal schema, to which a declaration can return.
         let known = || self.table.metadata().schemas_iter();
+        let stored = self.table.stored_schema(&schema)?;
         let same =
-            known().find(|known| known.as_struct() == schema.as_struct()).map(|known| known.schema_id());
+            known().find(|known| known.as_struct() == stored.as_struct()).map(|known| known.schema_id());
         let id = same.or(known().map(|known| known.schema_id() + 1).max()).unwrap_or(0);
         let schema = Arc::new(schema.into_builder().with_schema_id(id).build()?);
         let arrow = Arc::new(schema_to_arrow_schema(&schema)?);
@@ -179,13 +177,13 @@ impl Writer {
         };
         let chunks = self.buffers.values().flat_map(|buffer| &buffer.chunks);
         let buffered: Vec<_> = chunks.map(|chunk| rewrite.convert(&chunk.batch)).collect::<Result<_, _>>()?;
-        let (old_schema, rewrites) = (self.table.metadata().current_schema_id(), self.progress().rewrites);
+        let rewrites = self.progress().rewrites;
 
         let _turn = self.lake.rewriting.clone().lock_owned().await;
         let mut draft = Draft::new(&self.table)?;
         let mut is_committed = false;
         while !is_committed
-            && self.table.metadata().current_schema_id() == old_schema
+            && *self.table.schema() == rewrite.old_schema
             && self.progress().rewrites == rewrites
             && draft.is_valid(&self.table)?
         {

@@ -1,0 +1,57 @@
+//! Stores which field each column holds, so that this survives renames and new comments.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use caudal_lake_decode::{Mapping, with_comments_of};
+use iceberg::spec::{Schema, SchemaRef, TableMetadataBuilder};
+
+use crate::error::Error;
+use crate::table::Table;
+use crate::version::Version;
+
+/// The [`Mapping`], as JSON.
+pub(crate) const COLUMNS: &str = "caudal.columns";
+
+impl Version {
+    /// The current schema in the form that the decoder needs: its comments name each column's field and declared type.
+    ///
+    /// # Errors
+    /// [`Error::Damaged`].
+    pub fn mapped_schema(&self) -> Result<SchemaRef, Error> {
+        let current = self.metadata.current_schema();
+        if self.topic().is_none() {
+            return Ok(current.clone());
+        }
+        let mut earlier: Vec<&Schema> = self.metadata.schemas_iter().map(AsRef::as_ref).collect();
+        // A schema that becomes current again keeps its id. The higher ones are then changes that have been undone.
+        earlier.retain(|schema| schema.schema_id() < current.schema_id());
+        earlier.sort_by_key(|schema| schema.schema_id());
+        Ok(Arc::new(self.property::<Mapping>(COLUMNS)?.apply(&earlier, current)?))
+    }
+}
+
+impl Table {
+    /// The property for a mapped schema, if the table needs one.
+    pub(crate) fn columns_property(&self, mapped: &Schema) -> Option<(String, String)> {
+        self.version.topic()?;
+        let mapping = Some(Mapping::of(mapped)).filter(|mapping| !mapping.is_empty())?;
+        Some((COLUMNS.to_owned(), serde_json::json!(mapping).to_string()))
+    }
+
+    /// A mapped schema as the metadata is going to have it.
+    pub(crate) fn stored_schema(&self, mapped: &Schema) -> Result<Schema, Error> {
+        Ok(with_comments_of(mapped, self.metadata().current_schema())?)
+    }
+
+    /// Begins the metadata of the next version, with another mapped schema.
+    pub(crate) fn next_metadata_with(&self, mapped: &Schema) -> Result<TableMetadataBuilder, Error> {
+        let metadata =
+            self.next_metadata().set_properties(HashMap::from_iter(self.columns_property(mapped)))?;
+        let stored = self.stored_schema(mapped)?;
+        if stored.as_struct() == self.metadata().current_schema().as_struct() {
+            return Ok(metadata);
+        }
+        Ok(metadata.add_current_schema(stored)?)
+    }
+}
