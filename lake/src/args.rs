@@ -100,6 +100,9 @@ pub(crate) struct RunArgs {
     /// Declare the type of a column, such as total='decimal(12,2)'; can be repeated
     #[arg(long = "column", value_name = "NAME=TYPE")]
     pub(crate) columns: Vec<Column>,
+    /// Name all columns in lower case, as Athena requires on S3 Tables; this also renames existing columns
+    #[arg(long)]
+    pub(crate) lowercase_names: bool,
     /// A Confluent-compatible schema registry to use instead of the cluster's [env: CAUDAL_LAKE_REGISTRY]
     #[arg(long, value_name = "URL")]
     pub(crate) registry: Option<String>,

@@ -55,6 +55,7 @@ pub(crate) struct TableOptions {
     pub(crate) retention: Retention,
     pub(crate) maintenance: bool,
     pub(crate) partition_by: Option<PartitionBy>,
+    pub(crate) lowercase_names: bool,
     /// The number of tables in this process, which share the memory for buffers.
     pub(crate) tables: usize,
 }

@@ -74,6 +74,7 @@ impl Settings {
         let flags = Section {
             mode: args.mode,
             columns: args.columns.clone(),
+            lowercase_names: args.lowercase_names.then_some(true),
             registry: args.registry.clone(),
             commit_interval: args.commit_interval,
             partition_by: args.partition_by.clone(),
@@ -90,6 +91,7 @@ impl Settings {
                 retention: retention(&section),
                 maintenance: section.maintenance.unwrap_or(true),
                 partition_by: section.partition_by,
+                lowercase_names: section.lowercase_names.unwrap_or(false),
                 topic: section.topic.unwrap_or_default(),
                 table,
                 mode,

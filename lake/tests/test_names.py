@@ -21,3 +21,16 @@ def test_a_merge_of_fields_is_logged_once_and_can_be_undone_by_a_query(lake):
     lake.load()
     assert lake.query("SELECT sum(t) AS n FROM t WHERE (_rest ->> '$._src_names.t') IS NULL").to_pylist() == [{"n": 3}]
     assert lake.status()["only_in_rest"] == {}
+
+
+def test_lower_case_names_are_remembered_and_change_no_key(lake):
+    lake.create()
+    lake.produce({"Total": 1, "Clicks": {"aB3": 1}})
+    lake.load()
+    lake.load("--lowercase-names")
+    lake.produce({"Total": 2, "Clicks": {"aB3": 2}, "At": "2026-03-06T12:00:00Z"})
+    lake.load("--partition-by", "At")
+    assert all(name.islower() for name in lake.table().schema().column_names)
+    assert lake.rows("total", "clicks", "_rest") == [(1, {"ab3": 1}, None), (2, {"ab3": 2}, None)]
+    lake.load("--column", "clicks=map<string,long>")
+    assert lake.rows("clicks") == [([("aB3", 1)],), ([("aB3", 2)],)]

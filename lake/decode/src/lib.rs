@@ -43,7 +43,7 @@ pub use declarations::{DeclarationError, column_of_field, declared_names};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
 pub use evolve::{Constraints, Evidence, Evolution, Rewrite};
 pub use key::{Key, KeyEncoding, KeyFormat, KeyReader};
-pub use mapping::{Mapping, with_comments_of};
+pub use mapping::{Mapping, lowercased, with_comments_of};
 pub use names::{case_variants, siblings};
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};

@@ -155,6 +155,18 @@ pub fn with_comments_of(mapped: &Schema, stored: &Schema) -> iceberg::Result<Sch
     })
 }
 
+/// A mapped schema with the names of all payload columns in lower case.
+///
+/// # Errors
+/// Another program has added names that differ only in case.
+pub fn lowercased(mapped: &Schema) -> iceberg::Result<Schema> {
+    edited(mapped, &|column| {
+        let meaning = Meaning::of(column);
+        column.name = column.name.to_lowercase();
+        column.doc = meaning.comment(&column.name);
+    })
+}
+
 /// Whether the comment has text that this crate would not have written.
 fn has_own_comment(column: &NestedField) -> bool {
     column.doc.is_some() && column.doc != Meaning::of(column).comment(&column.name)

@@ -90,7 +90,16 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         maintenance: options.maintenance,
         partition_by: options.partition_by.clone(),
     };
+    // Under another name, an existing table would be loaded again.
+    if options.lowercase_names && options.table.contains(char::is_uppercase) {
+        tracing::warn!(
+            "the table's own name is not in lower case; to change it, set `name` in the configuration file"
+        );
+    }
     let mut writer = Writer::open(&job.lake, definition).await?;
+    if options.lowercase_names {
+        writer.use_lowercase_names().await?;
+    }
     loop {
         writer.refresh().await?;
         let logs = logs(job, &topic.partitions).await?;

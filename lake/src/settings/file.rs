@@ -35,6 +35,7 @@ pub(crate) struct Section {
     pub(super) mode: Option<ModeName>,
     #[serde(deserialize_with = "columns")]
     pub(super) columns: Vec<Column>,
+    pub(super) lowercase_names: Option<bool>,
     pub(super) registry: Option<String>,
     pub(super) max_errors: Option<u64>,
     #[serde(deserialize_with = "duration")]
@@ -123,6 +124,7 @@ impl Section {
             topic: self.topic.or_else(|| defaults.topic.clone()),
             name: self.name.or_else(|| defaults.name.clone()),
             mode: self.mode.or(defaults.mode),
+            lowercase_names: self.lowercase_names.or(defaults.lowercase_names),
             registry: self.registry.or_else(|| defaults.registry.clone()),
             max_errors: self.max_errors.or(defaults.max_errors),
             commit_interval: self.commit_interval.or(defaults.commit_interval),

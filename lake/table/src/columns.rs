@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use caudal_lake_decode::{Mapping, with_comments_of};
+use caudal_lake_decode::{Mapping, lowercased, with_comments_of};
 use iceberg::spec::{Schema, SchemaRef, TableMetadataBuilder};
 
 use crate::error::Error;
@@ -12,6 +12,8 @@ use crate::version::Version;
 
 /// The [`Mapping`], as JSON.
 pub(crate) const COLUMNS: &str = "caudal.columns";
+/// Whether all writers name new columns in lower case.
+const LOWERCASE: &str = "caudal.lowercase-names";
 
 impl Version {
     /// The current schema in the form that the decoder needs: its comments name each column's field and declared type.
@@ -32,6 +34,25 @@ impl Version {
 }
 
 impl Table {
+    /// Renames the columns to lower case, and makes all writers do so for new ones.
+    pub(crate) async fn use_lowercase_names(&mut self) -> Result<(), Error> {
+        loop {
+            let schema = lowercased(self.schema())?;
+            if schema == **self.schema() && self.version.property(LOWERCASE)? {
+                return Ok(());
+            }
+            let property = HashMap::from([(LOWERCASE.to_owned(), true.to_string())]);
+            if self.alter(self.next_metadata_with(&schema)?.set_properties(property)?).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// A new mapped schema with the names that the table requires.
+    pub(crate) fn named(&self, mapped: Schema) -> Result<Schema, Error> {
+        Ok(if self.version.property(LOWERCASE)? { lowercased(&mapped)? } else { mapped })
+    }
+
     /// The property for a mapped schema, if the table needs one.
     pub(crate) fn columns_property(&self, mapped: &Schema) -> Option<(String, String)> {
         self.version.topic()?;

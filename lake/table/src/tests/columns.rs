@@ -142,3 +142,14 @@ async fn unchanged_values_and_the_partitioning_follow_renamed_columns() {
         assert_eq!(world.version("t").await.partitioning()[1], "month(created)");
     }
 }
+
+#[tokio::test]
+async fn lower_case_names_apply_to_existing_columns_and_to_writers_that_are_running() {
+    for world in worlds(Mode::Append, &[], r#"{"Total": 1, "total": 2}"#).await {
+        let mut running = world.member(&[0]).await;
+        world.member(&[]).await.writer.use_lowercase_names().await.unwrap();
+        running.put("k", r#"{"Total": 3.5, "total": 4, "É": [{"Id": 5, "ID": 6}]}"#).await;
+        let rows = world.select("t", &["total", "total_2", "é", "_rest"]).await;
+        assert_eq!(rows, ["1.0 2 - -", "3.5 4 [{id: 5, id_2: 6}] -"]);
+    }
+}

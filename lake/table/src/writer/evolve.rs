@@ -43,6 +43,14 @@ impl Rewrite<'_> {
 }
 
 impl Writer {
+    /// Gives all present and future columns lower-case names. The table remembers this.
+    ///
+    /// # Errors
+    /// Errors of committing to the table.
+    pub async fn use_lowercase_names(&mut self) -> Result<(), Error> {
+        self.table.use_lowercase_names().await
+    }
+
     /// Stores the types that the decoder of these records declares, and converts the table's rows to them. A writer does this
     /// only once, so that two with different declarations do not keep converting the table.
     ///
@@ -99,15 +107,16 @@ impl Writer {
         while let Some(evolution) =
             parsed.evolve(evidence, self.table.schema(), &self.constraints(may_rewrite))
         {
+            let schema = self.table.named(evolution.schema)?;
             let Some(changes) = evolution.rewrite else {
-                if self.table.alter(self.table.next_metadata_with(&evolution.schema)?).await? {
+                if self.table.alter(self.table.next_metadata_with(&schema)?).await? {
                     break;
                 }
                 continue;
             };
             may_rewrite = self.is_rewritable();
             if may_rewrite {
-                match self.rewrite(evolution.schema, &changes).await {
+                match self.rewrite(schema, &changes).await {
                     Ok(true) => return self.recount().await,
                     Ok(false) => {}
                     Err(ref error @ Error::Inexact { id, .. }) => {
