@@ -102,6 +102,8 @@ pub enum Error {
     Iceberg(#[from] iceberg::Error),
     #[error("cannot encode the table's metadata: {0}")]
     Json(#[from] serde_json::Error),
+    #[error("cannot encode a manifest: {0}")]
+    Avro(#[from] apache_avro::Error),
     #[error("cannot convert rows: {0}")]
     Arrow(#[from] arrow_schema::ArrowError),
     #[error("cannot encode a Parquet file: {0}")]

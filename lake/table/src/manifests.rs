@@ -1,5 +1,7 @@
 //! Reads and writes manifests and manifest lists.
 
+mod entries;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -115,9 +117,28 @@ impl NewSnapshot<'_> {
         entries: &[ManifestEntry],
     ) -> Result<LiveManifest, Error> {
         let url = self.store.new_manifest_file("", "-m0.avro");
+        // Another engine may have added partitions of other types, which only the library can encode.
+        let (ours, others) =
+            if entries.iter().all(entries::is_supported) { (entries, &[][..]) } else { (&[][..], entries) };
+        let (mut listed, mut bytes) = self.encode(&url, content, spec, others).await?;
+        if !ours.is_empty() {
+            entries::fill(&mut listed, &mut bytes, spec, ours)?;
+        }
+        self.store.put(&url, bytes).await?;
+        Ok(LiveManifest::new(listed, entries))
+    }
+
+    /// A manifest as the library writes it.
+    async fn encode(
+        &self,
+        url: &str,
+        content: ManifestContentType,
+        spec: &PartitionSpec,
+        entries: &[ManifestEntry],
+    ) -> Result<(ManifestFile, Vec<u8>), Error> {
         let memory = FileIO::new_with_memory();
         let builder = ManifestWriterBuilder::new(
-            memory.new_output(&url)?,
+            memory.new_output(url)?,
             Some(self.id),
             self.schema.clone(),
             spec.clone(),
@@ -145,8 +166,7 @@ impl NewSnapshot<'_> {
         if listed.min_sequence_number < 0 {
             listed.min_sequence_number = self.sequence_number;
         }
-        self.store.put(&url, memory.new_input(&url)?.read().await?).await?;
-        Ok(LiveManifest::new(listed, entries))
+        Ok((listed, memory.new_input(url)?.read().await?.into()))
     }
 
     /// Writes the manifest list, and returns its URL.
