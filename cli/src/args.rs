@@ -79,7 +79,7 @@ pub(crate) struct Global {
     /// Print more details on stderr, including the causes of an error
     #[arg(short, long, global = true, action = ArgAction::Count)]
     pub(crate) verbose: u8,
-    /// Print only errors on stderr
+    /// Print only errors, and warnings of skipped or incomplete work, on stderr
     #[arg(short, long, global = true, conflicts_with = "verbose")]
     pub(crate) quiet: bool,
 }
