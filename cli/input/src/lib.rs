@@ -43,6 +43,8 @@ pub struct Summary {
     pub columns: Vec<(String, &'static str)>,
     /// The rows of CSV that become no record, other than the header and empty rows.
     pub skipped_rows: u64,
+    /// Whether a warning names a row that was kept, but may be a total.
+    pub has_possible_totals: bool,
     /// Everything that was skipped, renamed or assumed.
     pub warnings: Vec<String>,
 }

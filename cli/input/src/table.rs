@@ -43,7 +43,8 @@ pub(crate) fn open(
     let body = |totals: &[u64]| Body::new(text(), layout.clone(), &options, totals);
     let check =
         Check { body: &body, header: &layout.header, columns, key, options: &options, progress: checked };
-    let Checked { columns, records: remaining, totals, skipped_rows } = check.run(&mut warnings)?;
+    let Checked { columns, records: remaining, totals, skipped_rows, has_possible_totals } =
+        check.run(&mut warnings)?;
 
     let marks = Marks::new(&columns, options.decimal, layout.delimiter);
     let mut summary = Summary {
@@ -51,6 +52,7 @@ pub(crate) fn open(
         delimiter: Some(layout.delimiter.into()),
         columns: Vec::new(),
         skipped_rows,
+        has_possible_totals,
         warnings,
     };
     let mut fields = Vec::new();

@@ -54,6 +54,8 @@ impl Output {
     /// A file that has passed the check must be readable to its end.
     fn of(opened: Result<(Summary, Box<dyn Reader>), Error>) -> Result<Output, String> {
         let (summary, mut reader) = opened.map_err(|error| error.to_string())?;
+        let is_named = summary.warnings.iter().any(|warning| warning.contains("possibly a total"));
+        assert_eq!(summary.has_possible_totals, is_named);
         let mut records = Vec::new();
         while reader.read(&mut records).unwrap() {}
         Ok(Output { records, skipped_rows: summary.skipped_rows, warnings: summary.warnings.join("\n") })

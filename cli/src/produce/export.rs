@@ -135,7 +135,7 @@ impl ExportArgs {
         let options = self.options();
         let (summary, mut reader) =
             check(context, move |checked| Ok(open(stdin.into(), &options, checked)?)).await?;
-        if summary.skipped_rows > 0 || !context.quiet {
+        if summary.skipped_rows > 0 || summary.has_possible_totals || !context.quiet {
             for warning in &summary.warnings {
                 tell(&format!("warning: {warning}"));
             }
@@ -244,7 +244,7 @@ impl Export {
                 group.into_iter().try_for_each(|record| encoder.encode(&mut of_record(record)))?;
             }
         }
-        let Summary { encoding, delimiter, columns, skipped_rows, warnings } = self.summary;
+        let Summary { encoding, delimiter, columns, skipped_rows, warnings, .. } = self.summary;
         let columns = columns.into_iter().map(|(name, r#type)| PreviewColumn { name, r#type }).collect();
         Ok(Preview {
             dry_run: true,

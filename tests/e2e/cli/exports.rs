@@ -35,6 +35,8 @@ fn skipped_rows_are_counted_and_named_even_when_quiet() {
         assert!(ran.stderr.contains("skipped line 5") && ran.stderr.contains("; 2 rows skipped"), "{ran:?}");
         let result = broker.input(report).run((produce.as_str(), "--json")).json();
         assert_eq!([&result["records"], &result["skipped_rows"]], [2, 2]);
+        let ran = broker.input("a,b\nx,10\ny,20\nz,30\n").run(produce.as_str());
+        assert!(ran.code == 0 && ran.stderr.contains("kept line 4"), "{ran:?}");
         let ran = broker.input("item,item\nTea,10\n").run(produce);
         assert!(ran.code == 0 && ran.stderr.is_empty(), "{ran:?}");
     }

@@ -17,6 +17,7 @@ pub(super) struct Checked {
     pub(super) columns: Vec<Column>,
     pub(super) records: u64,
     pub(super) skipped_rows: u64,
+    pub(super) has_possible_totals: bool,
     /// The lines that are skipped as totals, in order.
     pub(super) totals: Vec<u64>,
 }
@@ -48,7 +49,7 @@ impl Check<'_> {
     pub(super) fn run(&self, warnings: &mut Vec<String>) -> Result<Checked, Error> {
         let mut search = (self.options.totals != Some(Totals::Keep)).then(|| Search::new(self.columns.len()));
         let mut pass = self.read(&[], search.as_mut())?;
-        let totals = search
+        let (totals, has_possible_totals) = search
             .map(|search| search.finish(self.options.totals, warnings))
             .transpose()?
             .unwrap_or_default();
@@ -68,7 +69,13 @@ impl Check<'_> {
         warnings.extend(skipped.skipped("a total or a footer; --totals keep overrides this"));
         warnings.extend(pass.keys.warning());
         let skipped_rows = pass.body.rows_read() - pass.records;
-        Ok(Checked { columns: pass.columns, records: pass.records, skipped_rows, totals })
+        Ok(Checked {
+            columns: pass.columns,
+            records: pass.records,
+            skipped_rows,
+            has_possible_totals,
+            totals,
+        })
     }
 
     fn read(&self, totals: &[u64], mut search: Option<&mut Search>) -> Result<Pass, Error> {

@@ -40,6 +40,9 @@ pub(super) struct Search {
     named_lines: Vec<u64>,
     named: Sum,
     unnamed: Sum,
+    /// The last first field that was not empty, and the rows since it changed.
+    group_name: String,
+    group: Sum,
     last_rows: VecDeque<Evidence>,
     /// For each text with a word for a total, how many rows have it.
     words: BTreeMap<u64, u64>,
@@ -59,6 +62,8 @@ impl Search {
             named_lines: Vec::new(),
             named: Sum::new(0, width),
             unnamed: Sum::new(0, width),
+            group_name: String::new(),
+            group: Sum::new(0, width),
             last_rows: VecDeque::new(),
             words: BTreeMap::new(),
             missing: vec![0; Shape::BITS as usize],
@@ -97,17 +102,26 @@ impl Search {
             self.last_rows.pop_front();
         }
         self.last_rows.push_back(Evidence::new(entry, gaps));
+        let is_close = (gaps != 0 || entry.label >= Label::Phrase) && self.group.is_close(entry);
+        let of_group = if is_close { self.group.compare(entry) } else { None };
+        let of_group = of_group.filter(|sum| sum.is_complete && sum.is_marked() && sum.columns > 0);
         for track in &mut self.tracks {
-            track.read(entry);
+            track.read(entry, of_group.as_ref());
         }
+        let name = row.trimmed(0);
+        if !name.is_empty() && name != self.group_name {
+            name.clone_into(&mut self.group_name);
+            self.group.restart(entry.row - 1);
+        }
+        self.group.add(entry);
     }
 
-    /// Returns the lines to skip, in order.
+    /// Returns the lines to skip, in order, and whether a possible total is kept.
     pub(super) fn finish(
         mut self,
         action: Option<Totals>,
         warnings: &mut Vec<String>,
-    ) -> Result<Vec<u64>, Error> {
+    ) -> Result<(Vec<u64>, bool), Error> {
         let proposals = self.tracks.each_mut().map(|track| std::mem::take(&mut track.totals));
         let is_full = proposals.iter().chain([&self.labelled]).any(|rows| rows.len() == TOTALS_MAX);
         let judged = proposals.into_iter().map(|sums| self.judge(sums));
@@ -129,7 +143,7 @@ impl Search {
                 "kept {kept}: possibly a total or a footer; if so, omit it with --skip-lines, and otherwise pass --totals keep"
             ));
         }
-        Ok(lines(|rank| rank > Rank::Possible).collect())
+        Ok((lines(|rank| rank > Rank::Possible).collect(), !kept.is_empty()))
     }
 
     /// Returns the score of one track's proposal, and the rank of each line.

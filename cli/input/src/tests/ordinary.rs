@@ -46,6 +46,11 @@ fn a_doubtful_row_is_kept_and_named() {
         ("a,b|x,30|y,10|z,20", 2),
         ("a,qty,cost|x,1,10.00|y,1,20.00|z,2,30.00", 4),
         ("a,qty,cost|x,1,10|y,4,15|z,5,25", 4),
+        (
+            "Id,Date,Station,Amount|101,2026-03-01,Shell,20.00|102,2026-03-05,BP,30.00|103,2026-03-09,Total,50.00",
+            4,
+        ),
+        ("Customer,Qty,Amount|Ana,1,19.99|Ben,1,19.99|,2,39.98", 4),
         ("dish,cost|Dim Sum,6.50|Tea,3.00|Dim Sum,9.50", 4),
         ("word,a,b|the,9,7|of,8,3|total,6,14|brought,6,14|and,5,2", 4),
         ("station,cost|Shell,41.10|Total,45.20|Esso,38.00", 3),

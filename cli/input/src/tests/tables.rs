@@ -11,7 +11,7 @@ fn every_skipped_row_is_counted() {
     for (text, flags, skipped) in [
         ("sep=;\na;b\nx;1\n\n;\n", "", 0),
         ("Orders\na,b\n-,-\nx,1\na,b\n# page 2\ny,4\nTotal,5\n", "", 5),
-        ("a,b,c\nx,1,2\ny,4,5\nTotales,5,7\nSource: the till\n", "", 2),
+        ("a,b,c\nx,1,2\ny,4,5\nz,2,4\nTotales,7,11\nSource: the till\n", "", 2),
         ("Orders\r\n\r\na,b\r\n\"x\r\ny\",1\r\n,\r\nz,2\r\n", "--header-line 3 --skip-lines 4-6", 2),
         ("x,1\ny,4\nTotal,5\n", "--names a,b", 1),
         ("2026-03-01,1.5\n2026-03-02,2.5\n", "", 0),

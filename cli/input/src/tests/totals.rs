@@ -44,7 +44,7 @@ fn a_sum_with_two_signs_is_skipped_and_named() {
         ("a,b,c|All total,,14|A total,,4|x,p,4|B total,,10|y,p,10", &[4, 6], "lines 2, 3, 5"),
         ("a,b|Total,30|x,10|y,20", &[3, 4], "line 2"),
         ("a,b|x,33.33|y,33.33|z,33.33|Total,100.00", &[2, 3, 4], "line 5"),
-        ("id,b|17,10|25,20|Σύνολο,30", &[2, 3], "line 4"),
+        ("id,b|17,10|25,20|31,5|Σύνολο,35", &[2, 3, 4], "line 5"),
         ("a,b|x,10|y,20|Total Wine,30|Total,60", &[2, 3, 4], "line 5"),
     ] {
         let output = csv(table(rows), "").expect(rows);
@@ -57,13 +57,33 @@ fn a_sum_with_two_signs_is_skipped_and_named() {
 }
 
 #[test]
-fn a_sum_with_one_sign_stops_until_the_user_decides() {
+fn a_sum_with_one_sign_or_two_addends_stops_until_the_user_decides() {
     for (rows, data, line) in [
         ("a;b|x;10,00|y;15,00|Total HT;25,00|Total TTC;30,00", &[2, 3][..], 4),
         ("a,b,c|x,120,40%|y,70,30%|z,25,55%|Total,180,38%", &[2, 3, 4], 5),
         (
             "y,a,b,c|2026,Ohio,70113,911.37|2026,Texas,81250,704.22|2026,Totals,246375,2428.72|2026,Utah,45001,400.10|2026,Vermont,50011,413.03",
             &[2, 3, 5, 6],
+            4,
+        ),
+        ("Item,Cost|Rent,1000|Food,500|Total expenses,1500", &[2, 3], 4),
+        ("Item,Cost|Rent,500|Food,500|Total expenses,1000", &[2, 3], 4),
+        (
+            "Date,Item,Amt|2026-03-01,a,10|2026-03-01,b,20|2026-03-01,Day total,30|2026-03-02,a,15|2026-03-02,c,5|2026-03-02,Day total,20",
+            &[2, 3, 5, 6],
+            4,
+        ),
+        ("Order,Who,Amt|1001,A,10.25|1002,B,33.17|1003,C,5.13|3,,48.55", &[2, 3, 4], 5),
+        ("Customer,Qty,Net,Tax|Ana,1,12.99,2.73|Ben,1,4.49,0.94|,2,17.48,3.67", &[2, 3], 4),
+        ("Item,Qty,Price|Shirt,1,20|Cap,1,15|Overall,2,35", &[2, 3], 4),
+        (
+            "Cat,Item,Amt|A,x,10.25|A,y,33.17|,,43.42|B,z,5.13|C,u,40.71|C,v,10.11|,,50.82",
+            &[2, 3, 5, 6, 7],
+            4,
+        ),
+        (
+            "Cat,Item,Amt|A,x,10.25|A,y,33.17|,,43.42|B,z,5.13|C,u,40.71|C,v,10.11|,,50.82|Total,,99.37",
+            &[2, 3, 5, 6, 7],
             4,
         ),
         ("a,b|x,10|y,20|Yhteensä,30", &[2, 3], 4),

@@ -34,6 +34,10 @@ pub(super) struct Evidence {
     pub(super) gaps: Shape,
     /// Whether it lacks what identifies the other rows: all of their text, or the id or date that they begin with.
     pub(super) is_nameless: bool,
+    /// Whether it begins with an id of its own.
+    pub(super) has_id: bool,
+    /// How many rows contribute to it.
+    pub(super) addends: u64,
     /// The range of this row and its addends.
     pub(super) first: u64,
     pub(super) last: u64,
@@ -64,7 +68,7 @@ impl Evidence {
             Label::Word => 4.0,
             // Any row may repeat its neighbour.
             _ if self.columns == 0 => 10.0,
-            Label::Phrase => 10.0,
+            Label::Phrase => 11.5,
             Label::Field => 14.0,
             Label::Total => 50.0,
         };
@@ -101,12 +105,22 @@ pub(super) fn rank(sums: &mut [Evidence], rows: u64) -> (i64, BTreeMap<u64, Rank
     let is_report = covered >= rows;
     let doubt = if is_report { 0.0 } else { 2.0 * CHANCE + (rows as f64).log2() };
 
+    // A word that marks the sums of several groups, as in `Day total`, is a label in any column.
+    let has_word = |sum: &Evidence| sum.label == Label::Word && sum.is_complete && !sum.has_id;
+    if is_report && sums.iter().filter(|sum| has_word(sum)).count() > 1 {
+        for sum in sums.iter_mut().filter(|sum| has_word(sum)) {
+            sum.label = Label::Phrase;
+        }
+    }
+
     // Rows that look alike support each other. A repeated sum, such as that of the doses 10, 20 and 30, counts once.
     let kind = |sum: &Evidence| (sum.label, sum.gaps, (!is_report && !sum.is_marked()).then_some(sum.row));
     let mut kinds = BTreeMap::new();
     let mut counted = BTreeSet::new();
     for sum in sums.iter() {
-        let (best, excess, rank) = kinds.entry(kind(sum)).or_insert((f64::MIN, 0.0, Rank::Possible));
+        let (best, excess, rank, addends) =
+            kinds.entry(kind(sum)).or_insert((f64::MIN, 0.0, Rank::Possible, 0));
+        *addends += sum.addends;
         *best = sum.score().max(*best);
         *rank = sum.highest_rank().max(*rank);
         if (sum.columns > 0 || (is_report && sum.label >= Label::Phrase))
@@ -121,7 +135,11 @@ pub(super) fn rank(sums: &mut [Evidence], rows: u64) -> (i64, BTreeMap<u64, Rank
     let mut combined = 0.0;
     let mut proven_until = 0;
     for sum in sums.iter() {
-        let (best, excess, highest) = kinds[&kind(sum)];
+        let (best, excess, mut highest, addends) = kinds[&kind(sum)];
+        // One order of two items equals two orders of one, in every column.
+        if addends <= 2 && sum.label != Label::Total {
+            highest = highest.min(Rank::Likely);
+        }
         let score = best.max(excess + CHANCE.max(doubt));
         // A total that adds up only without this row confirms it.
         if score - doubt > STRONG || sum.last <= proven_until {

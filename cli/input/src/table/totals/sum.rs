@@ -100,6 +100,12 @@ impl Sum {
         }
     }
 
+    /// Begins again after the row `since`, without allocating.
+    pub(super) fn restart(&mut self, since: u64) {
+        self.columns.fill(Column::default());
+        *self = Sum { columns: std::mem::take(&mut self.columns), ..Sum::new(since, 0) };
+    }
+
     #[inline]
     pub(super) fn add(&mut self, entry: &Entry) {
         self.rows += 1;
@@ -162,10 +168,12 @@ impl Sum {
         evidence.addend_line = self.last_line;
         let rounding =
             if evidence.is_marked() && self.rows > 1 { ROUNDING * (self.rows + 1) as f64 } else { 0.0 };
-        let mut has_id = total.id.zip(self.last_id).is_some_and(|(own, other)| own != other);
+        // A total may count its rows in the column of the ids.
+        let is_id = |(own, last): (u64, u64)| own != last && (own != self.rows || own.abs_diff(last) == 1);
+        evidence.has_id = total.id.zip(self.last_id).is_some_and(is_id);
         let mut equal = 0;
         let mut unequal = 0;
-        let mut most_addends = 0;
+        evidence.addends = 1;
         let mut shares = vec![1.0];
         for (index, values) in &total.amounts {
             let Column { sums, last, addends } = &self.columns[*index];
@@ -183,14 +191,14 @@ impl Sum {
             };
             equal += 1;
             evidence.value = values[mark];
-            has_id &= *index > 0;
+            evidence.has_id &= *index > 0;
             // A copy of one value proves nothing, and a quantity and its cost at a fixed price count once.
             let share = last[mark] / sums[mark];
             if shares.iter().all(|other| (share - other).abs() > PRECISION) {
                 shares.push(share);
                 evidence.columns += 1;
                 evidence.arithmetic += precision(values[mark], sums[mark], last[mark]);
-                most_addends = most_addends.max(self.rows.min(*addends));
+                evidence.addends = evidence.addends.max(self.rows.min(*addends));
             }
         }
         evidence.is_complete = unequal == 0;
@@ -198,11 +206,16 @@ impl Sum {
         if equal == 0 || (evidence.columns == 0 && !(is_copy && evidence.is_complete)) {
             return None;
         }
-        evidence.arithmetic += ADDEND_SCORE * (most_addends.clamp(2, 6) - 2) as f64;
+        // Twice the same amount is as likely a quantity of two.
+        if total.label == Label::None && evidence.gaps != 0 && evidence.addends == 2 && shares == [1.0, 0.5] {
+            evidence.arithmetic = 0.0;
+        }
+        evidence.arithmetic += ADDEND_SCORE * (evidence.addends.clamp(2, 6) - 2) as f64;
         // Among many columns, some match by chance.
         evidence.arithmetic -=
             f64::from(evidence.columns + 1) * (f64::from(equal + unequal) / f64::from(equal)).log2();
-        if has_id && total.label < Label::Phrase {
+        let may_be_name = total.label < Label::Phrase || (total.label == Label::Field && evidence.gaps == 0);
+        if evidence.has_id && may_be_name {
             evidence.arithmetic -= ID_PENALTY;
         }
         Some(evidence)

@@ -58,8 +58,10 @@ impl Track {
         }
     }
 
-    pub(super) fn read(&mut self, entry: &Entry) {
-        if self.levels.iter().any(|level| level.is_close(entry)) && self.closes_level(entry) {
+    /// `of_group` is the evidence that the row is the sum of the preceding rows with the same first field.
+    pub(super) fn read(&mut self, entry: &Entry, of_group: Option<&Evidence>) {
+        let is_close = of_group.is_some() || self.levels.iter().any(|level| level.is_close(entry));
+        if is_close && self.closes_level(entry, of_group) {
             return;
         }
         if entry.label != Label::Total {
@@ -102,12 +104,14 @@ impl Track {
 
     /// Whether the row is treated as the total of rows above it.
     #[cold]
-    fn closes_level(&mut self, entry: &Entry) -> bool {
+    fn closes_level(&mut self, entry: &Entry, of_group: Option<&Evidence>) -> bool {
         let levels = self.levels.iter().enumerate().rev();
         let matches =
             levels.filter_map(|(index, level)| Some((index, level.compare(entry).filter(self.accepts)?)));
         // If the first row is zero, a total also matches without it.
         let best = matches.max_by_key(|(_, sum)| (sum.score() as i64, sum.first != self.first_row + 1));
+        // No level begins after a group without a subtotal.
+        let best = best.or_else(|| Some((0, of_group.copied().filter(self.accepts)?)));
         let Some((index, evidence)) = best else { return false };
         self.record(evidence);
         let restarted = Sum::new(entry.row, self.width);
