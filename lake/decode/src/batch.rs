@@ -36,7 +36,7 @@ pub struct Rows {
     pub rest_rows: usize,
     /// The fields that hold Debezium's placeholder, ordered by row.
     pub unchanged: Vec<Unchanged>,
-    /// For each name that is stored in another case, a field that it has been merged with.
+    /// For each name that is stored under another, a field that it has been merged with.
     pub merged: BTreeMap<Box<str>, String>,
 }
 

@@ -21,7 +21,7 @@ use crate::value::Value;
 /// The member of `_rest` that has the original spellings of a row's fields.
 pub(crate) const ORIGINAL_NAMES: &str = "_src_names";
 
-/// A field of a record that is stored under a name in another case.
+/// A field of a record that is stored under a name in another case, or under the former name of a renamed column.
 #[derive(Debug, Clone)]
 pub(crate) struct Merge {
     /// The stored names and the list indexes that lead to it, joined by dots.
@@ -186,10 +186,8 @@ impl Spellings {
             let position = match self.index.find(name).ok_or_else(|| self.find_other(name)) {
                 Ok(position) => position,
                 Err(Some(other)) if taken.entry(other).or_insert_with(|| name.clone()).text == name.text => {
-                    if self.index.find_renamed(name).is_none() {
-                        let path = format!("{}{}", pass.path, self.fields[other].text);
-                        pass.merges.push(Merge { path, original: name.text.clone() });
-                    }
+                    let path = format!("{}{}", pass.path, self.fields[other].text);
+                    pass.merges.push(Merge { path, original: name.text.clone() });
                     *name = Arc::new(Name { text: self.fields[other].text.clone(), ..(**name).clone() });
                     other
                 }

@@ -28,6 +28,25 @@ fn a_declared_nested_field_matches_in_any_case_and_its_spelling_is_kept() {
 }
 
 #[test]
+fn a_field_with_the_new_name_of_a_column_is_a_merge_until_both_are_declared() {
+    let mut table = Table::declaring(&[]);
+    table.load(&[r#"{"amt":1}"#]);
+    let rename = |column: &mut NestedField| {
+        if column.name == "amt" {
+            column.name = "price".to_owned();
+        }
+    };
+    let renamed = mapping::edited(&table.schema, &rename).unwrap();
+    table.schema = Mapping::of(&table.schema).apply(&[], &renamed).unwrap();
+    let loaded = table.load(&[r#"{"amt":2}"#, r#"{"price":99}"#]);
+    let rest = r#"{"_src_names":{"amt":"price"}}"#;
+    assert_eq!(loaded.payload(), json!([{"price": 2}, {"price": 99, "_rest": rest}]));
+    assert_eq!(loaded.rows.merged["price"], "amt");
+    table.decoder = Table::declaring(&["amt=long", "price=long"]).decoder;
+    assert_eq!(table.load(&[r#"{"price":5}"#]).payload(), json!([{"price_2": 5}]));
+}
+
+#[test]
 fn declaring_both_spellings_ends_their_merge() {
     let mut table = Table::declaring(&[]);
     table.load(&[r#"{"t":1}"#, r#"{"T":2}"#]);

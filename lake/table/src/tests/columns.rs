@@ -102,7 +102,7 @@ async fn producers_may_follow_a_rename_until_a_record_has_both_names() {
         }
         assert_eq!(
             world.select("t", &["count", "count_2", "_rest"]).await,
-            ["1 - -", "2 - -", "3 - -", "4 9 -"]
+            ["1 - -", r#"2 - {"_src_names":{"n":"count"}}"#, "3 - -", "4 9 -"]
         );
     }
 }

@@ -80,8 +80,8 @@ impl Writer {
         for (original, stored) in &rows.merged {
             if self.merged_names.insert(original.to_lowercase()) {
                 tracing::warn!(
-                    "the field {original:?} shares the column of {stored:?}, because SQL ignores case; _src_names in _rest \
-                     has each row's spelling; if they are different fields, declare both with --column"
+                    "the field {original:?} shares the column of {stored:?}, because SQL ignores case or the column was renamed; \
+                     _src_names in _rest has each row's spelling; if they are different fields, declare both with --column"
                 );
             }
         }
