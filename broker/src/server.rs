@@ -53,7 +53,7 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory,
+    clock_watch, control_rebuild, data_format, deleted_files, demotion, disk_space, disk_usage, memory,
     remote_health, system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
@@ -452,7 +452,7 @@ impl Broker {
                 () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
-                () = isolation::watch(&self.views) => {}
+                () = demotion::watch(&self.views, &self.transport, &self.mailboxes, self.config.demotion) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
                 () = watchdog::watch(&self.meters, &self.views.problems) => {}

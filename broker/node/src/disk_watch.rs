@@ -4,9 +4,6 @@
 //! reads from it, and majorities when another broker dies. Unsynced writes pile up in the kernel. While its syncs are stalled,
 //! a shard hands over its leaderships and does not stand for election. Its messages say so, for some time after the stall too,
 //! so that no leader hands a leadership to it.
-//!
-//! A broker whose clock is wrong reports that in the same way, and gives up the same leaderships. But it uses the others' time
-//! for what it writes. So it still leads partitions that no other broker can lead, and stands for election.
 
 use crate::limits::{DISK_CALM_TICKS, DISK_STALL_TICKS};
 
@@ -19,19 +16,12 @@ pub(super) struct DiskWatch {
     silent: u64,
     /// Ticks until the disk counts as healthy again.
     calm_in: u64,
-    /// The broker's clock differs from the others.
-    clock_is_apart: bool,
 }
 
 impl DiskWatch {
     /// Called when a write became durable.
     pub(super) fn moved(&mut self) {
         self.moved = true;
-    }
-
-    /// Sets whether the broker's clock differs from the others.
-    pub(super) fn note_clock(&mut self, is_apart: bool) {
-        self.clock_is_apart = is_apart;
     }
 
     /// Called with each tick; `waits` tells whether writes wait for the disk. Returns whether a stall began or ended.
@@ -47,14 +37,9 @@ impl DiskWatch {
         self.silent >= DISK_STALL_TICKS
     }
 
-    /// Whether other brokers should lead instead: the disk is or recently was stalled, or the clock is wrong.
+    /// Whether other brokers should lead instead: the disk is or recently was stalled.
     pub(super) fn is_slow(&self) -> bool {
-        self.calm_in > 0 || self.clock_is_apart
-    }
-
-    /// Whether the broker's clock differs from the others.
-    pub(super) fn clock_is_apart(&self) -> bool {
-        self.clock_is_apart
+        self.calm_in > 0
     }
 }
 

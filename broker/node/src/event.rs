@@ -173,6 +173,8 @@ pub enum Input {
     Statuses { from: NodeId, statuses: Vec<peer::PartitionStatus> },
     /// This broker's disk space and replica sizes; only for the first shard.
     Usage(Usage),
+    /// The broker's monitor has a new verdict.
+    Verdict(Box<crate::demotion::Verdict>),
     /// A broker is up again.
     PeerUp(NodeId),
     /// A broker is silent, or refuses connections.

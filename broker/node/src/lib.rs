@@ -25,6 +25,7 @@ pub mod consensus;
 mod control;
 mod controller;
 mod coordinator;
+pub mod demotion;
 mod dirty;
 mod disk_watch;
 mod election_log;
@@ -157,6 +158,7 @@ impl Node {
     pub fn handle(&mut self, now: Now, input: Input, disk: &mut dyn DiskSpace) {
         match input {
             Input::Tick => self.tick(now, disk),
+            Input::Verdict(verdict) => self.apply_verdict(*verdict),
             Input::Usage(usage) => self.report_usage(usage),
             Input::Call(ticket, call) => self.call(now, ticket, call, disk),
             Input::Opened(partition, replica_start) => self.opened(now, partition, *replica_start),
@@ -254,7 +256,7 @@ impl Node {
 
     fn log_event(&mut self, now: Now, id: PartitionId, event: LogEvent, disk: &mut dyn DiskSpace) {
         match &event {
-            LogEvent::Persisted { .. } => self.shard.disk.moved(),
+            LogEvent::Persisted { .. } => self.shard.demotion.disk.moved(),
             LogEvent::SnapshotDone { index, done } if id == PartitionId::CONTROL => {
                 if let Some(control) = &mut self.control {
                     control.catalog.snapshot_done(*index, *done);
@@ -332,6 +334,7 @@ impl Node {
         let shard = &mut self.shard;
         shard.ticks += 1;
         let stood_still = shard.has_stood_still(now);
+        let pause_ms = if shard.ticks == 1 { 0 } else { now.mono_ms.saturating_sub(shard.ticked_ms) };
         shard.ticked_ms = now.mono_ms;
         shard.is_crowded = self.partitions.len() >= self.options.resting_from;
         if !shard.stopping {
@@ -343,13 +346,12 @@ impl Node {
         for partition in self.partitions.values_mut() {
             waits |= partition.tick(shard);
         }
-        shard.disk.note_clock(now.is_apart);
-        if shard.disk.tick(waits) {
-            let stalled = shard.disk.is_stalled();
-            self.partitions.values_mut().for_each(|partition| partition.hold_back(stalled));
-            shard.outputs.push_back(Output::DiskStalled(stalled));
+        shard.demotion.note_tick(now, pause_ms);
+        if shard.demotion.disk.tick(waits) {
+            shard.outputs.push_back(Output::DiskStalled(shard.demotion.disk.is_stalled()));
+            self.update_candidacy();
         }
-        if shard.is_second() || shard.ticks < EAGER_ANNOUNCEMENT_TICKS {
+        if self.shard.is_second() || self.shard.ticks < EAGER_ANNOUNCEMENT_TICKS {
             self.announce();
         }
         self.guarded(now, PartitionId::CONTROL, |node| {

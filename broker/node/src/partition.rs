@@ -6,7 +6,7 @@
 //! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
-//! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
+//! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs`, `delays.rs` |
 //! | `cleaning.rs`: compaction | `clean_targets.rs` |
 //! | `tiering.rs`: tiered storage | `tier_schedule.rs`, `remote_checks.rs` |
 //! | `transactions.rs`: joins and markers | |
@@ -15,6 +15,7 @@
 
 mod clean_targets;
 mod cleaning;
+mod delays;
 mod first_batches;
 mod full_disks;
 mod groups;
@@ -124,6 +125,7 @@ struct OpenReplica {
     voter_changes: VoterChanges,
     full_disks: FullDisks,
     leadership: Leadership,
+    delays: delays::Delays,
     rest_offer: Option<RestOffer>,
     high_watermark: HighWatermark,
     log_start: LogStartOffset,
@@ -251,7 +253,7 @@ impl Partition {
         shard: &ShardState,
     ) -> Result<(), String> {
         let mut live = OpenReplica::new(replica_start, seed)?;
-        live.replica.hold_back(shard.disk.is_stalled());
+        live.replica.set_candidacy(shard.demotion.candidacy());
         live.replica.campaign_if_alone()?;
         self.idle_timer = IdleTimer::new(shard.ticks);
         live.rest_if_new(&mut self.idle_timer, &self.placement, shard);
@@ -325,6 +327,7 @@ impl OpenReplica {
             voter_changes: VoterChanges::new(replica_start.voters_index),
             full_disks: FullDisks::default(),
             leadership: Leadership::default(),
+            delays: Default::default(),
             rest_offer: None,
             high_watermark: HighWatermark::new(start.log_start),
             log_start: LogStartOffset::new(start.log_start),

@@ -8,8 +8,8 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_state::{Budgets, Catalog};
 use caudal_proto::peer;
 
+use super::demotion::ShardDemotion;
 use super::dirty::DirtyPartitions;
-use super::disk_watch::DiskWatch;
 use super::election_log::ElectionLog;
 use super::event::{Effect, Now, Output, Ticket};
 use super::reply::Reply;
@@ -47,7 +47,7 @@ pub(super) struct ShardState {
     pub(super) has_peers: bool,
     /// The shard has so many replicas that idle partitions rest.
     pub(super) is_crowded: bool,
-    pub(super) disk: DiskWatch,
+    pub(super) demotion: ShardDemotion,
     /// Uncommitted bytes of all partitions together.
     pub(super) uncommitted_bytes: u64,
     pub(super) elections: ElectionLog,

@@ -89,6 +89,8 @@ pub struct Config {
     pub cluster_seeds: Vec<String>,
     /// `cluster.move_bytes_per_second`: how many bytes a second new replicas are sent.
     pub move_bytes_per_second: u64,
+    /// `cluster.demotion`: whether a broker that half works leaves its work to the others.
+    pub demotion: bool,
     /// The settings that size replicated state.
     pub budgets: Budgets,
     /// `registry.*`, except the listener.
@@ -290,6 +292,7 @@ impl Draft {
             console: Console::default(),
             cluster_seeds: Vec::new(),
             move_bytes_per_second: 0,
+            demotion: true,
             budgets: Budgets::default(),
             registry: RegistrySettings::default(),
             scrub_bytes_per_second: 0,

@@ -230,6 +230,7 @@ impl EventLoop {
                 self.parts.shard.set_tier_conditions(uploads::conditions(&self.parts.views));
             }
             self.parts.shard.handle(now, ShardInput::Machine(Input::Tick));
+            self.parts.views.demotion.note_symptoms(self.parts.id, self.parts.shard.node().symptoms());
             self.ticks += 1;
             if self.ticks.is_multiple_of(limits::SECOND_TICKS) {
                 self.elections.second();

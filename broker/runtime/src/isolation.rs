@@ -2,26 +2,37 @@
 //!
 //! The test uses the liveness of brokers and not the leader of the control partition, so an election never counts.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
-use tokio::time::sleep;
+use caudal_broker_node::demotion::limits::STEP_MS;
 
 use super::views::Views;
-use crate::limits::{ISOLATION_CHECK_MS, ISOLATION_UNREADY_MS};
+use crate::limits::ISOLATION_UNREADY_MS;
 
 const PROBLEM: &str = "this broker cannot reach a majority of the cluster: check that the other brokers are running, and the \
                        network between the addresses in peer.listen";
 
-/// Whether the broker has been isolated for [`ISOLATION_UNREADY_MS`].
+/// For how many milliseconds the broker has been isolated.
 #[derive(Debug, Default)]
-pub struct Isolation(AtomicBool);
+pub struct Isolation(AtomicU64);
 
 impl Isolation {
-    /// Why the broker is not ready; `None` unless it has been isolated for that long.
+    /// Why the broker is not ready; `None` unless it has been isolated for [`ISOLATION_UNREADY_MS`].
     pub fn problem(&self) -> Option<String> {
-        self.0.load(Ordering::Relaxed).then(|| PROBLEM.to_owned())
+        (self.0.load(Ordering::Relaxed) >= ISOLATION_UNREADY_MS).then(|| PROBLEM.to_owned())
+    }
+
+    /// Called at each step of the monitor.
+    pub(crate) fn note(&self, is_isolated: bool) {
+        let before_ms = self.0.load(Ordering::Relaxed);
+        let isolated_ms = if is_isolated { before_ms + STEP_MS } else { 0 };
+        self.0.store(isolated_ms, Ordering::Relaxed);
+        match (before_ms >= ISOLATION_UNREADY_MS, isolated_ms >= ISOLATION_UNREADY_MS) {
+            (false, true) => tracing::warn!("{PROBLEM}"),
+            (true, false) => tracing::info!("this broker can reach a majority of the cluster again"),
+            _ => {}
+        }
     }
 }
 
@@ -34,25 +45,4 @@ pub fn is_isolated(views: &Views) -> bool {
     let voters = replicas.filter(|(_, id)| voters.as_ref().is_none_or(|known| known.voters.contains(&id.0)));
     let (up, down): (Vec<_>, Vec<_>) = voters.partition(|(node, _)| views.is_up(*node));
     !down.is_empty() && up.len() <= down.len()
-}
-
-/// Keeps [`Views::isolation`] up to date, and logs its changes. Never returns.
-pub async fn watch(views: &Views) {
-    let mut isolated_ms = 0;
-    loop {
-        sleep(Duration::from_millis(ISOLATION_CHECK_MS)).await;
-        isolated_ms = if is_isolated(views) { isolated_ms + ISOLATION_CHECK_MS } else { 0 };
-        if isolated_ms > 0 {
-            // Readers that already wait for an election must learn that they need another broker.
-            for view in views.all().iter().filter(|view| view.state().leader.is_none()) {
-                view.watching().for_each(|shard| view.wake(shard));
-            }
-        }
-        let lasting = isolated_ms >= ISOLATION_UNREADY_MS;
-        match (views.isolation.0.swap(lasting, Ordering::Relaxed), lasting) {
-            (false, true) => tracing::warn!("{PROBLEM}"),
-            (true, false) => tracing::info!("this broker can reach a majority of the cluster again"),
-            _ => {}
-        }
-    }
 }

@@ -30,6 +30,7 @@ pub mod connections;
 pub mod control_rebuild;
 pub mod data_format;
 pub mod deleted_files;
+pub mod demotion;
 pub mod disk;
 pub mod disk_space;
 pub mod disk_usage;

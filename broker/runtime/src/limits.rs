@@ -282,9 +282,6 @@ pub const TLS_REDIAL_MS: u64 = 5_000;
 /// Connections for forwarded requests that no shard has taken from the peer listener yet.
 pub const FORWARD_CONNECTIONS_WAITING: usize = 64;
 
-/// How often a broker checks that it reaches a majority of the cluster.
-pub const ISOLATION_CHECK_MS: u64 = 250;
-
 /// How long a broker may be without a majority before it is not ready. Longer than a slow broker can count as down by mistake.
 pub const ISOLATION_UNREADY_MS: u64 = 5_000;
 

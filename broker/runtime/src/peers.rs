@@ -29,6 +29,7 @@ mod hello;
 mod incoming;
 mod link;
 mod liveness;
+mod probes;
 mod questions;
 mod queues;
 mod reading;
@@ -43,6 +44,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, ShardId};
+use caudal_broker_node::demotion::Monitor;
 use caudal_proto::peer::{Beat, Class, Envelope, Message, PartitionStatus};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -58,6 +60,7 @@ pub use hello::{GreetError, PROTOCOL};
 pub use incoming::PeerThread;
 use link::{Link, Route};
 use liveness::Liveness;
+pub(crate) use probes::Probers;
 pub use questions::{Answering, Newcomers, QuestionConnection, Questions};
 use queues::Queues;
 pub use queues::{PeerQueues, QueueReading};
@@ -79,6 +82,7 @@ pub struct Stranger {
 pub struct Transport {
     directory: Arc<Directory>,
     liveness: Arc<Liveness>,
+    pub(crate) monitor: Mutex<Monitor>,
     troubles: Troubles,
     queues: Queues,
     mailboxes: Arc<[Mailbox]>,
@@ -97,6 +101,7 @@ impl Transport {
         Transport {
             directory,
             liveness,
+            monitor: Mutex::default(),
             troubles: Troubles::default(),
             queues: Queues::default(),
             mailboxes,
@@ -161,6 +166,11 @@ impl Transport {
     /// The last broker of this cluster that was rejected because its node id is not known here.
     pub fn last_unknown_member(&self) -> Option<NodeId> {
         *self.unknown_member.lock()
+    }
+
+    /// Sets which brokers report a hung disk. They count as down, even if one of their shards still sends messages.
+    pub(crate) fn set_hung(&self, nodes: BTreeSet<NodeId>) {
+        self.liveness.set_hung(nodes);
     }
 
     /// Members without any connection to them.

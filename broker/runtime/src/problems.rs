@@ -41,6 +41,8 @@ pub enum ProblemKind {
     SchemaMissing,
     /// A stored schema does not compile in this build.
     SchemaInvalid,
+    /// The controller has not confirmed the settings by which records would be deleted.
+    RetentionUnconfirmed,
 }
 
 impl ProblemKind {
@@ -63,6 +65,7 @@ impl ProblemKind {
         ProblemKind::OtherCluster,
         ProblemKind::SchemaMissing,
         ProblemKind::SchemaInvalid,
+        ProblemKind::RetentionUnconfirmed,
     ];
 
     /// Its public name.
@@ -85,6 +88,7 @@ impl ProblemKind {
             ProblemKind::OtherCluster => "other-cluster",
             ProblemKind::SchemaMissing => "schema-missing",
             ProblemKind::SchemaInvalid => "schema-invalid",
+            ProblemKind::RetentionUnconfirmed => "retention-unconfirmed",
         }
     }
 
@@ -96,6 +100,7 @@ impl ProblemKind {
                 | ProblemKind::BudgetNearlyFull
                 | ProblemKind::NoSeeds
                 | ProblemKind::OtherCluster
+                | ProblemKind::RetentionUnconfirmed
                 | ProblemKind::SchemaInvalid
                 | ProblemKind::SchemaMissing
                 | ProblemKind::UploadsBlocked

@@ -13,6 +13,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::cleaner::Cleaner;
+use super::demotion::Demotion;
 use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
@@ -34,6 +35,7 @@ pub struct Views {
     pub remote: Arc<RemoteStore>,
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
+    pub demotion: Demotion,
     /// The scrub's progress.
     pub scrub: Scrub,
     /// The cleaner's queue and counters.
@@ -67,6 +69,7 @@ impl Views {
             problems: Problems::default(),
             usage: UsageSources::default(),
             isolation: Isolation::default(),
+            demotion: Demotion::new(shards),
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),
             uploads: Uploads::default(),

@@ -18,6 +18,15 @@ pub enum Role {
     Leader,
 }
 
+/// When a replica without a leader stands for election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Candidacy {
+    Normal,
+    /// Only after the others have had time to elect one of them, or if its leader asks for it.
+    Deferred,
+    Never,
+}
+
 /// Another replica, as the leader knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Follower {

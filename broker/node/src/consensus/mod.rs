@@ -35,7 +35,7 @@ mod terms;
 mod wire;
 
 pub use catch_up::CatchUpRead;
-pub use group::{Change, Follower, Role};
+pub use group::{Candidacy, Change, Follower, Role};
 pub use guard::Guard;
 pub use proven::proven_changes;
 pub use replica::{LogRestart, Proposal, Ready, Replica};

@@ -14,11 +14,12 @@ use raft::{Config, RawNode};
 use super::catch_up::{CatchUpRead, CatchingUp};
 use super::context::to_raft;
 use super::draws::Draws;
-use super::group::Role;
+use super::group::{Candidacy, Role};
 use super::guard::Guard;
 use super::pace::{self, Pace};
 use super::store::{RaftStart, Store};
 use super::wire::{from_peer, voters};
+use crate::demotion::limits::DEFERRED_ELECTION_TICKS;
 use crate::limits::{
     ELECTION_TICKS, HEARTBEAT_TICKS, PARTITION_UNCOMMITTED_BYTES_MAX, PEER_MESSAGE_BYTES_MAX,
     PEER_MESSAGES_IN_FLIGHT,
@@ -111,7 +112,9 @@ pub struct Replica {
     draws: Draws,
     /// The replicas that a leader heard from in the previous election timeout.
     heard: BTreeSet<u64>,
-    holds_back: bool,
+    candidacy: Candidacy,
+    /// Ticks for which it has let others campaign first.
+    deferred_ticks: usize,
 }
 
 impl Replica {
@@ -160,7 +163,8 @@ impl Replica {
             unsent_bytes: 0,
             draws: Draws::new(seed),
             heard: BTreeSet::new(),
-            holds_back: false,
+            candidacy: Candidacy::Normal,
+            deferred_ticks: 0,
         })
     }
 
@@ -193,7 +197,7 @@ impl Replica {
     }
 
     /// Whether a follower was active within two election timeouts.
-    pub(super) fn has_heard(&self, replica: u64) -> bool {
+    pub(crate) fn has_heard(&self, replica: u64) -> bool {
         self.heard.contains(&replica)
             || self.raw.raft.prs().get(replica).is_some_and(|progress| progress.recent_active)
     }
@@ -212,13 +216,19 @@ impl Replica {
         self.raw.skip_bcast_commit(!on);
     }
 
-    /// Sets whether the replica refrains from standing for election.
-    pub fn hold_back(&mut self, on: bool) {
-        self.holds_back = on;
+    pub fn set_candidacy(&mut self, candidacy: Candidacy) {
+        self.candidacy = candidacy;
     }
 
+    /// Whether the replica refrains from standing for election now.
     pub(super) fn holds_back(&self) -> bool {
-        self.holds_back
+        match self.candidacy {
+            Candidacy::Normal => false,
+            Candidacy::Deferred => {
+                self.deferred_ticks < DEFERRED_ELECTION_TICKS && self.voters().voters.len() > 1
+            }
+            Candidacy::Never => true,
+        }
     }
 
     /// Whether everything that was returned to be written is synced.
@@ -231,10 +241,14 @@ impl Replica {
         // Raft takes random timeouts from the system: these replace them, so that a seed determines everything.
         let waited = self.raw.raft.election_elapsed;
         let mut timeout = self.draws.timeout(waited);
-        if self.holds_back {
+        if waited < ELECTION_TICKS && self.leader().is_some() {
+            self.deferred_ticks = 0;
+        }
+        if self.holds_back() {
             // It waits long enough to vote for others, and no longer.
             timeout = timeout.max(ELECTION_TICKS + 1);
             if !self.is_leader() && waited + 1 >= timeout {
+                self.deferred_ticks += 1;
                 return false;
             }
         }
@@ -271,7 +285,7 @@ impl Replica {
         }
         if let Some(message) = from_peer(message) {
             self.compare(&message, prev)?;
-            if self.holds_back && message.get_msg_type() == MessageType::MsgTimeoutNow {
+            if self.candidacy == Candidacy::Never && message.get_msg_type() == MessageType::MsgTimeoutNow {
                 return Ok(());
             }
             // Raft refuses late or foreign messages, which may be dropped.

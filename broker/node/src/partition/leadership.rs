@@ -25,7 +25,7 @@ pub(super) struct Leadership {
     since: Option<u64>,
     /// The commit index a second ago: a replica that has everything up to it is in step.
     commit_before: Index,
-    /// Replicas that report a slow disk or a wrong clock.
+    /// Replicas whose brokers are demoted.
     slow: BTreeSet<ReplicaId>,
     /// Ticks without hearing from a majority while it leads.
     cut_off: u64,
@@ -47,7 +47,7 @@ impl Leadership {
         self.term == Some(replica.term())
     }
 
-    /// Notes whether another replica has a slow disk or a wrong clock.
+    /// Notes whether another replica's broker is demoted.
     pub(super) fn note_slow(&mut self, replica: ReplicaId, slow: bool) {
         match slow {
             true => self.slow.insert(replica),
@@ -85,7 +85,7 @@ impl Partition {
         shard: &mut ShardState,
     ) -> Option<peer::PartitionStatus> {
         let repeats = shard.ticks.is_multiple_of(STATUS_TICKS);
-        let may_lead = !shard.stopping && !shard.disk.is_slow() && shard.unfit.is_empty();
+        let may_lead = !shard.stopping && !shard.demotion.is_demoted() && shard.unfit.is_empty();
         if self.idle_timer.is_looked_after() && may_lead && !repeats {
             return None;
         }
@@ -174,7 +174,7 @@ impl Partition {
                 Err(refuse(format!("node {to} does not respond")))
             }
             Some(follower) if live.leadership.slow.contains(&follower.replica) => {
-                Err(refuse(format!("node {to} has a slow disk or a wrong clock: see its log")))
+                Err(refuse(format!("node {to} is demoted: `caudal cluster nodes` shows why")))
             }
             Some(follower) if live.full_disks.is_full(follower.replica) => {
                 Err(refuse(format!("the disk of node {to} is full: free disk space there")))
@@ -238,7 +238,7 @@ impl OpenReplica {
     }
 
     /// Tells the next voter to stand for election, beginning with those that have the most entries.
-    fn tell_next_to_stand(&mut self, followers: &[Follower], turn: u64) {
+    pub(super) fn tell_next_to_stand(&mut self, followers: &[Follower], turn: u64) {
         let mut voters: Vec<&Follower> = followers.iter().filter(|follower| follower.voter).collect();
         voters.sort_by_key(|follower| Reverse(follower.matched));
         if let Some(next) = usize::try_from(turn).ok().and_then(|turn| voters.get(turn)) {
@@ -269,7 +269,7 @@ struct LeaderView<'a> {
 impl LeaderView<'_> {
     fn next_step(&self, since: u64, may_balance: bool) -> Step {
         let (live, shard, here) = (self.live, self.shard, self.placement.here);
-        if shard.stopping || shard.disk.is_stalled() {
+        if shard.stopping || shard.demotion.disk.is_stalled() {
             return self.successor().map_or(Step::Stay, Step::HandOver);
         }
         if live.lost_from(self.placement).is_some() {
@@ -293,7 +293,7 @@ impl LeaderView<'_> {
             // The new leader might be a replica that is being removed.
             return Step::Stay;
         }
-        let is_unfit = shard.disk.clock_is_apart() || shard.unfit.contains(&self.node_of(here));
+        let is_unfit = shard.demotion.gives_up_leadership() || shard.unfit.contains(&self.node_of(here));
         if !live.is_complete(here)
             && let Some(next) = self.successor()
         {

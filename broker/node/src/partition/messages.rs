@@ -169,7 +169,7 @@ impl Partition {
                 message.committed = live.replica.commit().0;
             }
             message.placement_epoch = self.placement.epoch;
-            message.slow = shard.disk.is_slow();
+            message.slow = shard.demotion.is_demoted();
             message.cleaning = live.cleaning_fields();
             message.lacks_room = live.full_disks.is_full(live.replica.id());
             if let Some(raft) = message.snapshot.take() {
@@ -197,7 +197,7 @@ impl OpenReplica {
         let voters_index = self.voter_changes.kept_up_to(&self.replica).0;
         let committed = if self.replica.is_ready_leader() { self.replica.commit().0 } else { 0 };
         let lacks_room = self.full_disks.is_full(self.replica.id());
-        let (slow, cleaning) = (shard.disk.is_slow(), self.cleaning_fields());
+        let (slow, cleaning) = (shard.demotion.is_demoted(), self.cleaning_fields());
         for heartbeat in self.replica.heartbeats() {
             if let Some(to) = placement.nodes.get(&ReplicaId(heartbeat.to)) {
                 let cleaning = cleaning.clone();

@@ -152,6 +152,14 @@ impl Partition {
         if shard.stopping {
             return Err(Refusal::ShuttingDown);
         }
+        if shard.demotion.verdict().is_stale {
+            // The topic may have been deleted, and its name given to another.
+            return Err(Refusal::NotLeader {
+                leader: None,
+                address: None,
+                epoch: live.replica.term().0 as i32,
+            });
+        }
         if shard.is_over_budget(bytes, live.uncommitted.bytes()) {
             return Err(Refusal::Throttled { limit: "the shard's budget for uncommitted bytes" });
         }

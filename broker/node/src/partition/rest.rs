@@ -107,6 +107,6 @@ impl OpenReplica {
 
     /// Heartbeats report slow and full disks, and must report the end of that soon.
     fn is_well(&self, shard: &ShardState) -> bool {
-        !(shard.stopping || shard.disk.is_slow() || self.full_disks.is_full(self.replica.id()))
+        !(shard.stopping || shard.demotion.is_demoted() || self.full_disks.is_full(self.replica.id()))
     }
 }

@@ -6,7 +6,7 @@ use caudal_broker_base::ids::{Index, NodeId};
 
 use super::idle_timer::IdleTimer;
 use super::{OpenReplica, Partition, ReplicaState};
-use crate::consensus::{FIRST_INDEX, Role};
+use crate::consensus::{Candidacy, FIRST_INDEX, Role};
 use crate::event::Output;
 use crate::limits::{FAST_TICKS, FIRST_VOTES_TICKS, HEARTBEAT_TICKS};
 use crate::placement::ReplicaPlacement;
@@ -28,6 +28,7 @@ impl Partition {
         };
         live.campaign_if_first(placement, shard.ticks);
         live.call_if_cut_off(placement, &shard.down);
+        live.watch_delays(placement, shard);
         live.participation.tick(shard);
         let waits = live.replica.waits_for_disk();
         if shard.is_second() || shard.stopping {
@@ -85,10 +86,9 @@ impl Partition {
         }
     }
 
-    /// Called when the disk has stalled or works again: while it is stalled, the replica does not stand for election.
-    pub(crate) fn hold_back(&mut self, stalled: bool) {
+    pub(crate) fn set_candidacy(&mut self, candidacy: Candidacy) {
         if let Some(live) = self.live_mut() {
-            live.replica.hold_back(stalled);
+            live.replica.set_candidacy(candidacy);
         }
     }
 

@@ -69,6 +69,9 @@ pub(super) const BUDGETS: &[&str] = &[
 pub(super) const ALLOW_EMPTY: &str = "data.allow_empty";
 pub(super) const FOLLOWER_FETCHING: &str = "kafka.follower_fetching";
 
+/// Likewise for release 0.5.0.
+pub(super) const DEMOTION: &str = "cluster.demotion";
+
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
 
@@ -299,6 +302,15 @@ const KEYS: &[Key] = &[
             config.cluster_seeds = seeds.map(seed).collect::<Result<_, _>>()?;
             Ok(())
         },
+    },
+    Key {
+        name: DEMOTION,
+        kind: Kind::Boolean,
+        default: Some("true"),
+        example: "",
+        doc: "Whether this broker leaves its leaderships and clients to the others if it has a broken link, outdated \
+              metadata, a hung disk, slow replication or too little CPU time.",
+        set: |config, text| boolean(text).map(|on| config.demotion = on),
     },
     Key {
         name: "cluster.move_bytes_per_second",

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{self, ALLOW_EMPTY, BUDGETS, FOLLOWER_FETCHING, Key, Kind, STALL_TIMEOUT};
+use super::keys::{self, ALLOW_EMPTY, BUDGETS, DEMOTION, FOLLOWER_FETCHING, Key, Kind, STALL_TIMEOUT};
 use super::{registry, remote};
 
 const HEAD: &str = "\
@@ -66,7 +66,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
         || key.name.starts_with(registry::SECTION)
         || key.name.starts_with(remote::SECTION)
         || BUDGETS.contains(&key.name)
-        || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY, FOLLOWER_FETCHING]
+        || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY, FOLLOWER_FETCHING, DEMOTION]
             .contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }

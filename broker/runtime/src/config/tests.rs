@@ -134,6 +134,7 @@ mode = "read-only"
 path = "/tools/caudal/"
 [cluster]
 seeds = []
+demotion = false
 move_bytes_per_second = 1048576
 [compaction]
 bytes_per_second = 2097152
@@ -189,6 +190,7 @@ fn every_key_reaches_its_place() {
         console: Console { mode: Some(ConsoleMode::ReadOnly), path: "/tools/caudal".into() },
         cluster_seeds: vec![],
         move_bytes_per_second: 1 << 20,
+        demotion: false,
         budgets: Budgets::default(),
         registry: RegistrySettings::default(),
         remote: Remote {

@@ -189,6 +189,8 @@ pub(super) enum PeerKind {
         /// The only shard that gets them; `None` if the two brokers have different numbers of shards.
         shard: Option<usize>,
     },
+    /// A broker of this cluster, which sends probes.
+    Prober { node: NodeId, uuid: Uuid, boot: Uuid },
     /// A broker whose number is not known here yet.
     Newcomer {
         /// Its number, according to itself.
@@ -218,6 +220,7 @@ pub(super) fn hello(directory: &Directory, purpose: Purpose, class: Class) -> He
         shards: 0,
         kafka_address: me.kafka_address.clone(),
         follower_fetching: me.follower_fetching,
+        accepts_probes: true,
     }
 }
 
@@ -267,6 +270,7 @@ pub(super) fn check(hello: &Hello, directory: &Directory, shards: usize) -> Resu
                 && directory.knows(node, uuid);
             Ok(PeerKind::Questioner { member: member.then_some((node, boot)) })
         }
+        Purpose::Probes => Ok(PeerKind::Prober { node: member(hello, uuid, &membership)?, uuid, boot }),
         Purpose::Messages => {
             if boot == directory.me().boot {
                 return Err(HelloRefusal::Myself);

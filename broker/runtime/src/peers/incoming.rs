@@ -24,7 +24,7 @@ use super::frame::{self, Frames};
 use super::hello::{self, HelloRefusal, PeerKind};
 use super::questions::{self, Questions};
 use super::reading::{self, Incoming, Sender};
-use super::{Stranger, Transport, socket};
+use super::{Stranger, Transport, probes, socket};
 use crate::lifecycle::{Lifecycle, Phase};
 use crate::limits;
 use crate::mailbox::Mail;
@@ -95,6 +95,7 @@ async fn serve(
     let listener = TcpListener::from_std(listener)?;
     let handshakes = Arc::new(Handshakes {
         members: Arc::new(Semaphore::new(limits::PEER_CONNECTIONS_MAX)),
+        probers: Arc::new(Semaphore::new(limits::PEER_CONNECTIONS_MAX)),
         questioners: Arc::new(Semaphore::new(limits::PEER_QUESTIONERS_MAX)),
         looking: Arc::new(Semaphore::new(1)),
         transport: Arc::clone(&transport),
@@ -147,6 +148,7 @@ struct Handshakes {
     acceptor: Acceptor,
     life: Arc<Lifecycle>,
     members: Arc<Semaphore>,
+    probers: Arc<Semaphore>,
     questioners: Arc<Semaphore>,
     /// Held while the cluster is asked for unknown brokers.
     looking: Arc<Semaphore>,
@@ -156,6 +158,7 @@ struct Handshakes {
 enum Admitted {
     Sender(Sender, OwnedSemaphorePermit),
     Questioner(OwnedSemaphorePermit),
+    Prober(NodeId, uuid::Uuid, OwnedSemaphorePermit),
 }
 
 impl Handshakes {
@@ -190,6 +193,12 @@ impl Handshakes {
         }
         match admitted {
             Ok(Admitted::Sender(sender, permit)) => self.hand_on(frames, sender, permit),
+            Ok(Admitted::Prober(node, uuid, permit)) => {
+                tokio::spawn(async move {
+                    probes::respond(frames, node, uuid, &self.transport).await;
+                    drop(permit);
+                });
+            }
             Ok(Admitted::Questioner(permit)) => {
                 let questions = Arc::clone(&self.questions);
                 tokio::spawn(async move {
@@ -260,6 +269,10 @@ impl Handshakes {
                 let permit = room(&self.questioners, limits::PEER_QUESTIONERS_MAX)?;
                 Ok(Admitted::Questioner(permit))
             }
+            PeerKind::Prober { node, uuid, boot } => {
+                transport.liveness.check_twin(node, boot, transport.now_ms())?;
+                Ok(Admitted::Prober(node, uuid, room(&self.probers, limits::PEER_CONNECTIONS_MAX)?))
+            }
             PeerKind::Newcomer { node } => {
                 *transport.unknown_member.lock() = Some(node);
                 self.look_for_newcomers();
@@ -269,7 +282,7 @@ impl Handshakes {
                 let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX)?;
                 let now = transport.now_ms();
                 let lives = transport.liveness.enter(node, boot, class, &hello.peer_address, now)?;
-                transport.directory.note_kafka_listener(node, hello);
+                transport.directory.note_hello(node, hello);
                 transport.directory.note_boot(boot);
                 Ok(Admitted::Sender(Sender { node, uuid, boot, class, shard, lives }, permit))
             }

@@ -71,7 +71,7 @@ impl Route {
             .and_then(|boot| transport.liveness.enter(*to, boot, *class, address, transport.now_ms()));
         match entered {
             Ok(lives) => {
-                directory.note_kafka_listener(*to, &theirs);
+                directory.note_hello(*to, &theirs);
                 if *class == Class::Control {
                     transport.troubles.over(*to);
                 }

@@ -8,7 +8,7 @@
 //! A boot id identifies a process. Two live processes with the same identity use copies of one data folder: the second one is
 //! refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::NodeId;
@@ -51,6 +51,8 @@ struct Peer {
 #[derive(Debug, Default)]
 struct Table {
     peers: BTreeMap<NodeId, Peer>,
+    /// Brokers that stay down whatever they send.
+    hung: BTreeSet<NodeId>,
     /// When silent brokers were last looked for.
     checked_ms: u64,
     /// Silence before this does not count: this process itself stood still.
@@ -158,6 +160,7 @@ impl Liveness {
     /// Notes an envelope from a process. Returns `false` if another process of its broker has replaced it.
     pub(super) fn heard(&self, node: NodeId, boot: Uuid, now_ms: u64) -> bool {
         let mut table = self.table();
+        let is_hung = table.hung.contains(&node);
         let Some(peer) = table.peers.get_mut(&node).filter(|peer| peer.boot == Some(boot)) else {
             return false;
         };
@@ -169,13 +172,21 @@ impl Liveness {
             (peer.silence_ms, peer.changed_ms) =
                 ((2 * peer.silence_ms).min(limits::PEER_SILENCE_MS_MAX), now_ms);
         }
-        if peer.state != PeerState::Up {
+        if peer.state != PeerState::Up && !is_hung {
             peer.state = PeerState::Up;
             tracing::info!(%node, "the broker is up");
             self.tell(&PeerEvent::Up(node));
             self.came_up.send_replace(Some(node));
         }
         true
+    }
+
+    pub(super) fn set_hung(&self, nodes: BTreeSet<NodeId>) {
+        let mut table = self.table();
+        for node in &nodes {
+            self.down(&mut table, *node, "it reports a hung disk");
+        }
+        table.hung = nodes;
     }
 
     /// Called when a broker's address refuses connections.

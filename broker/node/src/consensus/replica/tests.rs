@@ -393,7 +393,13 @@ fn a_follower_that_lags_is_fed_apart_from_those_in_step_and_in_order() {
 #[test]
 fn a_replica_that_holds_back_votes_and_does_not_stand_for_election() {
     let mut group = Group::new(3);
-    let hold = |group: &mut Group, on| group.replicas.get_mut(&1).unwrap().hold_back(on);
+    let hold = |group: &mut Group, on| {
+        group.replicas.get_mut(&1).unwrap().set_candidacy(if on {
+            Candidacy::Never
+        } else {
+            Candidacy::Normal
+        })
+    };
     hold(&mut group, true);
     for _ in 0..5 * ELECTION_TICKS {
         group.replicas.get_mut(&1).unwrap().tick();

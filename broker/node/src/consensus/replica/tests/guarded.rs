@@ -174,7 +174,7 @@ fn a_new_leader_sends_released_batches_from_its_log() {
     group.at(2).wrote(written.index);
     // What is not written yet must come from memory.
     group.logs.get_mut(&2).unwrap().get_mut(&waiting.index).unwrap().payload = vec![0; 64].into();
-    group.at(3).hold_back(true);
+    group.at(3).set_candidacy(Candidacy::Never);
     group.sent.clear();
     group.tick(3 * ELECTION_TICKS);
     assert!(group.sent.contains(&(3, peer::Class::Bulk, waiting.index.next().next())), "{:?}", group.sent);

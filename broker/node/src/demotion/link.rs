@@ -1,0 +1,64 @@
+//! Judges the link to one other broker by its probes.
+
+use std::collections::VecDeque;
+
+use super::limits::{NO_LARGE_PROBE_MS, SILENT_MS, SLOW_PROBE_MS, SLOW_PROBES, WINDOW_MS};
+use super::{HealthReport, LinkFault, Standing};
+
+#[derive(Debug, Default)]
+pub(super) struct Link {
+    /// `None` until the first probe or response.
+    pub(super) heard_ms: Option<u64>,
+    /// The last report; `None` if the broker sends none.
+    pub(super) report: Option<HealthReport>,
+    large_probe_ms: u64,
+    /// When the recent slow probes ended.
+    slow_probes: VecDeque<u64>,
+    is_slow: bool,
+}
+
+impl Link {
+    pub(super) fn hear(&mut self, now_ms: u64, report: Option<HealthReport>) {
+        if self.is_silent(now_ms) || report.is_none() {
+            // Large probes get their full time after an outage, and an older release receives none.
+            self.large_probe_ms = now_ms;
+        }
+        self.heard_ms = Some(now_ms);
+        self.report = report;
+    }
+
+    pub(super) fn note_round_trip(&mut self, now_ms: u64, took_ms: u64, is_large: bool) {
+        if is_large {
+            self.large_probe_ms = now_ms;
+        }
+        self.slow_probes.retain(|at_ms| now_ms - at_ms < WINDOW_MS);
+        // Packet loss is random, so a slow link needs a whole window without a slow probe.
+        self.is_slow &= !self.slow_probes.is_empty();
+        if took_ms >= SLOW_PROBE_MS {
+            self.slow_probes.push_back(now_ms);
+            self.is_slow |= self.slow_probes.len() >= SLOW_PROBES;
+        }
+    }
+
+    pub(super) fn fault(&self, now_ms: u64) -> LinkFault {
+        if self.is_silent(now_ms) {
+            LinkFault::Silent
+        } else if now_ms - self.large_probe_ms > NO_LARGE_PROBE_MS {
+            LinkFault::DropsLargePackets
+        } else if self.is_slow && self.report.is_some() {
+            LinkFault::Slow
+        } else {
+            LinkFault::Unspecified
+        }
+    }
+
+    /// What the broker has last said of itself.
+    pub(super) fn standing(&self) -> Standing {
+        let reported = self.report.as_ref().and_then(|report| report.own);
+        reported.unwrap_or(Standing { never_withdraws: true, ..Standing::default() })
+    }
+
+    fn is_silent(&self, now_ms: u64) -> bool {
+        self.heard_ms.is_none_or(|heard_ms| now_ms - heard_ms > SILENT_MS)
+    }
+}

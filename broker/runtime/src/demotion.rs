@@ -1,0 +1,141 @@
+//! Runs the broker's [`Monitor`](caudal_broker_node::demotion::Monitor), and publishes its assessment.
+
+mod reporting;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
+use caudal_broker_node::Input;
+use caudal_broker_node::demotion::limits::STEP_MS;
+use caudal_broker_node::demotion::{Assessment, Observation, Standing, Symptoms, is_hung};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+pub use self::reporting::{CAUSES, cause_name, explain};
+use crate::isolation::is_isolated;
+use crate::mailbox::{Mail, Mailbox};
+use crate::peers::{Probers, Transport};
+use crate::problems::ProblemKind;
+use crate::shard::ShardInput;
+use crate::views::Views;
+
+/// What the monitor shares with the shards and the listeners.
+pub struct Demotion {
+    symptoms: Box<[Mutex<Symptoms>]>,
+    assessment: ArcSwap<Assessment>,
+    /// A copy for the path of every request.
+    is_stale: AtomicBool,
+}
+
+impl Demotion {
+    pub(crate) fn new(shards: u32) -> Demotion {
+        Demotion {
+            symptoms: (0..shards).map(|_| Mutex::default()).collect(),
+            assessment: ArcSwap::default(),
+            is_stale: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn note_symptoms(&self, shard: ShardId, symptoms: Symptoms) {
+        *self.symptoms[shard.0 as usize].lock() = symptoms;
+    }
+
+    pub fn assessment(&self) -> Arc<Assessment> {
+        self.assessment.load_full()
+    }
+
+    /// Returns the previous assessment.
+    pub fn publish(&self, assessment: Arc<Assessment>) -> Arc<Assessment> {
+        self.is_stale.store(assessment.verdict.is_stale, Ordering::Relaxed);
+        self.assessment.swap(assessment)
+    }
+
+    /// Whether this broker has withdrawn, and the cause persists.
+    pub fn is_impaired(&self) -> bool {
+        let own = self.assessment.load().own;
+        own.is_withdrawn && !own.is_recovering
+    }
+
+    /// Whether this broker's users, ACLs and topics are proven to be outdated.
+    pub fn is_stale(&self) -> bool {
+        self.is_stale.load(Ordering::Relaxed)
+    }
+}
+
+impl Views {
+    /// Whether this broker or another is demoted.
+    pub fn standing(&self, node: NodeId) -> Standing {
+        let assessment = self.demotion.assessment.load();
+        if Some(node) == self.node() {
+            assessment.own
+        } else {
+            assessment.others.get(&node).copied().unwrap_or_default()
+        }
+    }
+
+    /// Whether a broker serves clients, even if this one cannot reach it.
+    pub fn is_running(&self, node: NodeId) -> bool {
+        let has_faulty_link =
+            || self.demotion.assessment.load().links.keys().any(|ends| ends.0 == node || ends.1 == node);
+        self.is_up(node) || (has_faulty_link() && !is_hung(self.standing(node)))
+    }
+
+    /// Whether clients should use other brokers for everything that this one does not lead.
+    pub fn redirects_clients(&self) -> bool {
+        self.demotion.is_impaired() || is_isolated(self)
+    }
+}
+
+/// Never returns. `may_withdraw` is `cluster.demotion`.
+pub async fn watch(views: &Views, transport: &Arc<Transport>, mailboxes: &[Mailbox], may_withdraw: bool) {
+    let mut probers = Probers::default();
+    loop {
+        let observed = observe(views, transport, may_withdraw);
+        let assessment = Arc::new(transport.monitor.lock().step(&observed));
+        probers.follow_membership(transport);
+
+        // Act before logging, because the log may be on the hung disk.
+        let previous = views.demotion.publish(Arc::clone(&assessment));
+        if assessment.verdict != previous.verdict {
+            for mailbox in mailboxes {
+                let input = Input::Verdict(Box::new(assessment.verdict.clone()));
+                mailbox.post(&mut vec![Mail::Input(Box::new(ShardInput::Machine(input)))]);
+            }
+        }
+        if views.redirects_clients() {
+            // Readers that already wait for an election, or on a follower, must learn that they need another broker.
+            for view in views.all().iter().filter(|view| view.state().leader != views.node()) {
+                view.watching().for_each(|shard| view.wake(shard));
+            }
+        }
+        let hung = assessment.others.iter().filter(|(_, standing)| is_hung(**standing));
+        transport.set_hung(hung.map(|(node, _)| *node).collect());
+
+        views.isolation.note(observed.is_isolated);
+        reporting::report(&views.problems, &observed, &previous, &assessment);
+        sleep(Duration::from_millis(STEP_MS)).await;
+    }
+}
+
+fn observe(views: &Views, transport: &Transport, may_withdraw: bool) -> Observation {
+    let directory = transport.directory();
+    let membership = directory.membership();
+    let node = membership.node.unwrap_or_default();
+    let peers = || membership.nodes.keys().copied().filter(|peer| *peer != node);
+    let is_older = |peer: &NodeId| views.is_up(*peer) && directory.accepts_probes(*peer) == Some(false);
+    Observation {
+        node,
+        peers: peers().collect(),
+        older_peers: peers().filter(is_older).collect(),
+        shards: views.demotion.symptoms.iter().map(|symptoms| *symptoms.lock()).collect(),
+        controller: views.reported_leader(PartitionId::CONTROL).0,
+        revision: views.catalog().revision(),
+        is_isolated: is_isolated(views),
+        is_disk_full: views.problems.text_of(ProblemKind::DiskFull).is_some(),
+        is_disk_nearly_full: views.problems.text_of(ProblemKind::DiskNearlyFull).is_some(),
+        may_withdraw,
+    }
+}
