@@ -45,6 +45,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "Message.snapshot",
         "Message.announce",
         "Message.usage",
+        "Message.confirmation",
         "Message.cleaning",
         "Message.clean_range",
         "Message.transaction",

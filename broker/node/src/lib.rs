@@ -21,10 +21,12 @@
 
 mod assignment;
 mod cluster;
+mod confirmation;
 pub mod consensus;
 mod control;
 mod controller;
 mod coordinator;
+mod deletions;
 pub mod demotion;
 mod dirty;
 mod disk_watch;
@@ -121,6 +123,8 @@ pub struct Node {
     shard: ShardState,
     /// The catalog; only on the first shard.
     control: Option<Control>,
+    /// Used only on the first shard.
+    confirmations: confirmation::Confirmations,
     /// How many incarnations of partitions have begun.
     incarnations: u64,
     /// The tick at which the broker began to stop.
@@ -141,6 +145,7 @@ impl Node {
                 ..ShardState::default()
             },
             control: (options.shard == ShardId(0)).then(Control::default),
+            confirmations: Default::default(),
             incarnations: 0,
             stopped_at: 0,
             reported: false,
@@ -300,6 +305,10 @@ impl Node {
                 return Some(output);
             }
             let Some(partition) = self.shard.dirty.next() else {
+                if self.shard.deletions.begin_request() {
+                    let message = ShardMessage::ConfirmCatalog(self.options.shard);
+                    return Some(Output::Effect(Effect::ToShard { shard: ShardId(0), message }));
+                }
                 let heartbeats = self.shard.heartbeats.pop_first();
                 return heartbeats
                     .map(|(to, heartbeats)| Output::Effect(Effect::Heartbeats { to, heartbeats }));
@@ -356,6 +365,7 @@ impl Node {
         }
         self.guarded(now, PartitionId::CONTROL, |node| {
             node.reconcile(now, disk);
+            node.advance_confirmation(now);
             Ok(())
         });
         if self.shard.is_second() {
@@ -427,6 +437,17 @@ impl Node {
                 self.shard.is_caught_up = true;
                 self.shard.outputs.push_back(Output::RemoveLeftovers(catalog));
             }
+            ShardMessage::ConfirmCatalog(shard) => self.request_confirmation(now, shard),
+            ShardMessage::CatalogConfirmed => {
+                for ((id, target), deletion) in self.shard.deletions.take_confirmed() {
+                    self.guarded(now, id, |node| {
+                        node.with(id, |partition, shard| {
+                            partition.delete(now, target, &deletion, disk, shard)
+                        });
+                        Ok(())
+                    });
+                }
+            }
             ShardMessage::Reports { shard, reports } => self.own_reports(shard, reports),
         }
     }
@@ -462,6 +483,9 @@ impl Node {
         if let Some(said) = message.announce.take() {
             return self.announced(now, id, from, *said, disk);
         }
+        if let Some(confirmation) = message.confirmation.take() {
+            return self.receive_confirmation(from, *confirmation);
+        }
         if let Some(usage) = message.usage.take() {
             return self.usage_from(from, *usage);
         }
@@ -486,6 +510,7 @@ impl Node {
         partition.abort_lost_transactions(now, disk, shard);
         if id == PartitionId::CONTROL {
             self.publish_catalog();
+            self.leadership_confirmed(&drained.confirmed);
         }
         let control = self.control.as_ref().filter(|_| id == PartitionId::CONTROL);
         let catalog = control.map(|control| &control.catalog);
@@ -495,6 +520,7 @@ impl Node {
         }
         if id == PartitionId::CONTROL {
             self.control_turn(now, disk);
+            self.advance_confirmation(now);
         }
         Ok(())
     }

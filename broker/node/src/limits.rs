@@ -91,6 +91,9 @@ pub const DISK_STALL_TICKS: u64 = 2 * ELECTION_TICKS as u64;
 /// Ticks after a stall before a broker may get leaderships again.
 pub const DISK_CALM_TICKS: u64 = 300;
 
+/// Ticks after which a broker asks the controller again whether its catalog is current.
+pub const CONFIRMATION_REPEAT_TICKS: u64 = 5;
+
 /// Ticks for which a replica's report that it has no leader counts. The replica repeats it every second.
 pub const REPORT_TICKS: u64 = 50;
 

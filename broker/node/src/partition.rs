@@ -3,7 +3,7 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
+//! | `produce.rs`, `import.rs`, `trim.rs`, `expiry.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs`, `delays.rs` |
@@ -16,6 +16,7 @@
 mod clean_targets;
 mod cleaning;
 mod delays;
+mod expiry;
 mod first_batches;
 mod full_disks;
 mod groups;

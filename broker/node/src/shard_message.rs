@@ -36,6 +36,10 @@ pub enum ShardMessage {
     Topics(Arc<Catalog>),
     /// The catalog has every command that was committed before this broker started. Sent once, after their assignments.
     CaughtUp(Arc<Catalog>),
+    /// This shard has decided to delete records, and asks whether the catalog is current.
+    ConfirmCatalog(ShardId),
+    /// The response. It follows the assignments of every command that was committed before the request.
+    CatalogConfirmed,
     /// A message about a transaction, for a partition if this broker leads it.
     Transaction(PartitionId, Box<peer::Transaction>),
     /// All replicas of a shard that have no leader or do not take part.

@@ -8,6 +8,7 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_state::{Budgets, Catalog};
 use caudal_proto::peer;
 
+use super::deletions::Deletions;
 use super::demotion::ShardDemotion;
 use super::dirty::DirtyPartitions;
 use super::election_log::ElectionLog;
@@ -39,6 +40,7 @@ pub(super) struct ShardState {
     pub(super) topics: Option<Arc<Catalog>>,
     /// Until the catalog has caught up after a start, topics may have a configuration that was replaced long ago.
     pub(super) is_caught_up: bool,
+    pub(super) deletions: Deletions,
     /// Brokers that are down.
     pub(super) down: BTreeSet<NodeId>,
     /// Brokers that should not lead.

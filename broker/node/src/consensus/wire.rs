@@ -68,6 +68,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         lacks_room: false,
         placement_epoch: 0,
         usage: None,
+        confirmation: None,
         guarded: false,
         marked: None,
         paced: false,

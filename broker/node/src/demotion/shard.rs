@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use caudal_broker_base::ids::Index;
 
 use super::limits::{
-    LATE_TICK_MS, OVERLOADED_MS, SLOW_SYNC_MEMORY_TICKS, STARVED_MS, STARVED_PAUSES, WINDOW_MS,
+    EXPIRY_WAITING_TICKS, LATE_TICK_MS, OVERLOADED_MS, SLOW_SYNC_MEMORY_TICKS, STARVED_MS, STARVED_PAUSES,
+    WINDOW_MS,
 };
 use super::{Symptoms, Verdict};
 use crate::Node;
@@ -84,7 +85,7 @@ impl Node {
             is_overloaded: lost_ms >= OVERLOADED_MS,
             is_starved: lost_ms >= STARVED_MS && state.pauses.len() >= STARVED_PAUSES,
             has_slow_commits: ticks < state.slow_commits_until,
-            is_expiry_waiting: false,
+            is_expiry_waiting: self.unconfirmed_ticks() >= EXPIRY_WAITING_TICKS,
         }
     }
 

@@ -11,6 +11,7 @@ use caudal_broker_log::compaction::{self, CompactionConfig};
 use caudal_proto::peer;
 
 use crate::consensus::Replica;
+use crate::deletions::Target;
 use crate::event::{CleanOrder, Now};
 use crate::placement::ReplicaPlacement;
 
@@ -100,8 +101,9 @@ impl CleanTargets {
         }
     }
 
-    /// Raises the targets of a leader that has committed in its term.
-    pub(super) fn decide(&mut self, circumstances: &Circumstances<'_>, now: Now) {
+    /// Raises the targets of a leader that has committed in its term. Returns those that depend on the topic's settings, for
+    /// [`CleanTargets::raise`].
+    pub(super) fn decide(&mut self, circumstances: &Circumstances<'_>, now: Now) -> Vec<(Target, Offset)> {
         let Circumstances { replica, placement, .. } = *circumstances;
         self.note_term(replica);
         // The catalog here may not know a new replica yet, and Raft may not know it either.
@@ -117,39 +119,62 @@ impl CleanTargets {
             self.targets.clean_to = self.targets.clean_to.max(report.clean_to);
             self.targets.tombstones_to = self.targets.tombstones_to.max(report.tombstones_to);
         }
+        let mut wanted = Vec::new();
         if let Some(config) = circumstances.config {
-            self.raise_clean_to(circumstances, config, now);
-            self.raise_tombstones_to(replica, &all);
+            wanted.extend(self.next_clean_to(circumstances, config, now).map(|to| (Target::CleanTo, to)));
+            wanted.extend(self.next_tombstones_to(replica, &all).map(|to| (Target::TombstonesTo, to)));
         }
         self.raise_remove_to(replica, &all);
         (self.targets.scope, self.targets.digest) = agreed_fingerprint(replica, &all);
+        wanted
     }
 
-    fn raise_clean_to(&mut self, circumstances: &Circumstances<'_>, config: CompactionConfig, now: Now) {
+    /// Applies a result of [`CleanTargets::decide`], in the same term.
+    pub(super) fn raise(&mut self, target: Target, to: Offset) {
+        if target == Target::TombstonesTo {
+            self.targets.tombstones_to = self.targets.tombstones_to.max(to.0);
+        } else if to.0 > self.targets.clean_to {
+            assert_eq!(target, Target::CleanTo);
+            self.previous = Offset(self.targets.clean_to);
+            self.targets.clean_to = to.0;
+        }
+    }
+
+    fn next_clean_to(
+        &self,
+        circumstances: &Circumstances<'_>,
+        config: CompactionConfig,
+        now: Now,
+    ) -> Option<Offset> {
         let current = Offset(self.targets.clean_to);
         if self.own.clean_end < current && !self.own.is_stuck {
-            return;
+            return None;
         }
         let is_urgent = circumstances.lacks_space || self.own.has_damaged_segments;
         let bounds = (current, self.stable);
-        if let Some(to) = compaction::clean_to(&self.own, config, bounds, is_urgent, &now) {
-            (self.previous, self.targets.clean_to) = (current, to.0);
-        }
+        compaction::clean_to(&self.own, config, bounds, is_urgent, &now)
     }
 
     /// A tombstone may go only when no replica has an older record of its key. A deposed leader may not know all replicas, so a
     /// proposal counts only after all of them, and thereby a majority, have repeated it in this term.
-    fn raise_tombstones_to(&mut self, replica: &Replica, all: &BTreeMap<ReplicaId, peer::Cleaning>) {
+    fn next_tombstones_to(
+        &mut self,
+        replica: &Replica,
+        all: &BTreeMap<ReplicaId, peer::Cleaning>,
+    ) -> Option<Offset> {
         let targets = &mut self.targets;
+        let mut agreed = targets.tombstones_to;
         if targets.tombstones_proposed > targets.tombstones_to {
             if all.values().any(|report| report.tombstones_proposed < targets.tombstones_proposed) {
-                return;
+                return None;
             }
-            targets.tombstones_to = targets.tombstones_proposed;
+            // `delete.retention.ms` may have been raised since the proposal.
+            agreed = targets.tombstones_proposed.min(self.own.expired_to.0);
         }
         let expired_to = all.values().map(|report| report.expired_to).min().unwrap_or_default();
         // The last record stays, so that a consumer reaches the end of the partition by reading it.
         targets.tombstones_proposed = expired_to.min(committed(replica).0 - 1).max(targets.tombstones_to);
+        (agreed > targets.tombstones_to).then_some(Offset(agreed))
     }
 
     /// Segments may go when a majority has the clean files that replace them. They wait for the others until the next cleaning,

@@ -7,12 +7,18 @@ use caudal_proto::peer;
 
 use super::clean_targets::{Circumstances, CleanTargets, committed};
 use super::{OpenReplica, Partition, ReplicaState, new_message};
-use crate::event::{CleanOutput, Now, Output};
+use crate::event::{CleanOutput, DiskSpace, Now, Output};
 use crate::shard_state::ShardState;
 
 impl Partition {
     /// Called about once a second with the state of the log's clean files.
-    pub(super) fn clean_progress(&mut self, now: Now, progress: CleanProgress, shard: &mut ShardState) {
+    pub(super) fn clean_progress(
+        &mut self,
+        now: Now,
+        progress: CleanProgress,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, config, .. } = self else {
             return;
         };
@@ -26,10 +32,11 @@ impl Partition {
         let targets = clean_targets.get_or_insert_default();
         targets.set_own(progress);
         targets.set_stable(stable);
+        let mut wanted = Vec::new();
         if replica.is_ready_leader() && !shard.stopping {
             let config = (config.compacts && shard.is_caught_up).then_some(config.compaction);
             let lacks_space = placement.nodes.keys().any(|replica| full_disks.is_full(*replica));
-            targets.decide(&Circumstances { replica, placement, config, lacks_space }, now);
+            wanted = targets.decide(&Circumstances { replica, placement, config, lacks_space }, now);
         }
         let are_complete = targets.own().missing.is_empty()
             && placement.nodes.keys().all(|id| *id == placement.here || targets.is_complete(*id));
@@ -39,7 +46,12 @@ impl Partition {
             // An idle leader would neither hand over nor update its status.
             shard.dirty.insert(*id);
         }
-        shard.outputs.push_back(Output::Clean(*id, CleanOutput::Order(targets.order(replica))));
+        for (target, to) in wanted {
+            self.delete_when_confirmed(now, target, to, disk, shard);
+        }
+        if let Some(OpenReplica { replica, clean_targets: Some(targets), .. }) = self.live() {
+            shard.outputs.push_back(Output::Clean(self.id, CleanOutput::Order(targets.order(replica))));
+        }
     }
 
     /// Asks another replica for missing records: the first one that is up and has not been asked, beginning with the leader.

@@ -30,7 +30,7 @@ impl Partition {
             // An earlier incarnation of the partition asked for it.
             LogEvent::Persisted { .. } | LogEvent::EntriesRead { .. } => {}
             LogEvent::Segments(segments) => self.apply_retention(now, &segments, disk, shard),
-            LogEvent::Cleaning(progress) => self.clean_progress(now, *progress, shard),
+            LogEvent::Cleaning(progress) => self.clean_progress(now, *progress, disk, shard),
             LogEvent::Tier(event) => self.tier_event(now, *event, disk, shard),
             LogEvent::Missing { range, asked } => self.request_clean_range(range, &asked, shard),
             LogEvent::CleanRead { to, range } => self.send_clean_range(to, range, shard),

@@ -209,6 +209,12 @@ impl TierSchedule {
         (is_old || is_large).then_some(TierWork::Retention { older_than, keep_bytes })
     }
 
+    /// Called when the result of the last search was not applied.
+    pub(super) fn search_again(&mut self) {
+        self.retention.bytes = 0;
+        self.retention.oldest_append_time = None;
+    }
+
     /// Whether the last search used these settings.
     pub(super) fn has_retention_of(&self, config: &TopicConfig) -> bool {
         self.retention.limits == retention_limits(config)

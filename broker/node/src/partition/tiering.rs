@@ -10,6 +10,7 @@ use super::remote_checks::RemoteChecks;
 use super::tier_schedule::{Situation, TierSchedule};
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
+use crate::deletions::Target;
 use crate::event::{DiskSpace, Now, Output};
 use crate::limits::EVICTED_SEGMENT_BYTES_MIN;
 use crate::shard_state::ShardState;
@@ -64,12 +65,11 @@ impl Partition {
     ) {
         let Tiering { enabled, delete_on_disable, .. } = self.config.tiering;
         if !enabled && delete_on_disable && !self.config.importing && self.may_tier(shard) {
-            // After a failure, the next report tries again.
-            let _ = self.raise_log_start(now, local_start, disk, shard);
+            self.delete_when_confirmed(now, Target::LogStart, local_start, disk, shard);
         }
     }
 
-    fn raise_log_start(
+    pub(super) fn raise_log_start(
         &mut self,
         now: Now,
         to: Offset,
@@ -189,11 +189,13 @@ impl Partition {
             return;
         };
         let Some(schedule) = live.tier_schedule.as_ref().filter(|_| self.writable().is_ok()) else { return };
+        let mut expired_to = None;
         let proposed = match result {
             Ok(TierDone::Uploaded { head, .. }) => self.propose_head(now, &head, disk, shard),
             // Retention may have been extended while the job ran.
             Ok(TierDone::Retention { log_start, .. }) if schedule.has_retention_of(&self.config) => {
-                self.raise_log_start(now, log_start, disk, shard)
+                expired_to = Some(log_start);
+                Ok(())
             }
             _ => Ok(()),
         };
@@ -206,6 +208,9 @@ impl Partition {
                 Ok(done) if proposed.is_err() => schedule.deferred = Some((*job, done)),
                 result => schedule.finish(now, job, result),
             }
+        }
+        if let Some(to) = expired_to {
+            self.delete_when_confirmed(now, Target::LogStart, to, disk, shard);
         }
     }
 

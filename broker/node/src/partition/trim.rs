@@ -9,6 +9,7 @@ use caudal_broker_log::{Kind, RoomFor, SegmentFacts};
 use super::waiters::Awaited;
 use super::{Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
+use crate::deletions::Target;
 use crate::event::{DiskSpace, Now, Ticket};
 use crate::reply::Reply;
 use crate::shard_state::ShardState;
@@ -87,8 +88,7 @@ impl Partition {
         };
         let end = live.replica.offset_after(live.replica.commit());
         if let Some(to) = retention::log_start(segments, config, live.log_start.expected(), end, &now) {
-            // If the disk has no room for the entry, the next check tries again.
-            let _ = self.propose_log_start(now, to, disk, shard);
+            self.delete_when_confirmed(now, Target::LogStart, to, disk, shard);
         }
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct Drained {
     pub(crate) commands: Vec<Entry>,
     messages: Vec<(peer::Class, peer::Message)>,
     /// Requests for which a majority has confirmed the leadership.
-    confirmed: Vec<Ticket>,
+    pub(crate) confirmed: Vec<Ticket>,
 }
 
 impl Partition {
@@ -117,10 +117,17 @@ impl Partition {
         match self.live_mut().filter(|live| live.replica.is_ready_leader()) {
             Some(live) => {
                 live.waiters.await_confirmation(ticket);
-                live.replica.confirm(ticket);
-                shard.dirty.insert(self.id);
+                self.confirm_leadership(ticket, shard);
             }
             None => shard.reply(ticket, Reply::Confirmed(Err(Refusal::LeaderNotReady))),
+        }
+    }
+
+    /// Asks a majority whether this replica leads. If so, a later [`Drained::confirmed`] has the ticket.
+    pub(crate) fn confirm_leadership(&mut self, ticket: Ticket, shard: &mut ShardState) {
+        if let Some(live) = self.live_mut() {
+            live.replica.confirm(ticket);
+            shard.dirty.insert(self.id);
         }
     }
 
