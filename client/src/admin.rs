@@ -43,7 +43,7 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use nodes::{NodeDetails, Removal};
+pub use nodes::{Demotion, NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};
 pub use queue_state::{
     Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueueOwner,

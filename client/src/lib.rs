@@ -76,8 +76,8 @@ pub use admin::{
     TransactionState, User, UserBuilder, UserKey,
 };
 pub use admin::{
-    BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, NodeDetails,
-    PartitionPlacement, PinScope, Removal,
+    BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,
+    NodeDetails, PartitionPlacement, PinScope, Removal,
 };
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};

@@ -60,6 +60,13 @@ pub fn add_reported(problems: &mut Vec<Problem>, reported: impl IntoIterator<Ite
     }
 }
 
+/// If the responding broker has a fault, removes the problems for which it would blame the others.
+pub fn remove_unreliable(problems: &mut Vec<Problem>) {
+    if problems.iter().any(|problem| problem.kind == "partial-view") {
+        problems.retain(|problem| !matches!(&*problem.kind, "no-leader" | "behind" | "no-answer"));
+    }
+}
+
 /// The problems that show in the state of the brokers and partitions.
 pub fn of_cluster(
     controller: Option<i32>,

@@ -296,6 +296,11 @@ pub enum Refusal {
          broker, or try again"
     )]
     CutOff,
+    /// This broker knows that its users and ACLs are outdated.
+    #[error(
+        "this broker has outdated metadata, because it has lost contact with the controller: use another broker"
+    )]
+    StaleMetadata,
     /// [`Refusal::LeaderNotReady`] of the control partition.
     #[error(
         "the cluster has no controller, so its metadata cannot change: try again, and if this persists, start the \

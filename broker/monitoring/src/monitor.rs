@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::demotion::explain;
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::lifecycle::{Lifecycle, Needed, Phase};
 use caudal_broker_runtime::mailbox::Mailbox;
@@ -110,7 +111,8 @@ impl Monitor {
                     .outdated()
                     .or_else(|| self.drained())
                     .or_else(|| self.full())
-                    .or_else(|| self.stalled());
+                    .or_else(|| self.stalled())
+                    .or_else(|| self.withdrawn());
                 local.or_else(|| self.running()?.views.isolation.problem()).map_or(Ok(()), Err)
             }
         }
@@ -144,6 +146,12 @@ impl Monitor {
 
     fn stalled(&self) -> Option<String> {
         self.running()?.views.problems.text_of(ProblemKind::Stalled)
+    }
+
+    fn withdrawn(&self) -> Option<String> {
+        let demotion = &self.running()?.views.demotion;
+        let text = explain(demotion.assessment().own).filter(|_| demotion.is_impaired())?;
+        Some(format!("this broker is demoted: {text}"))
     }
 
     fn drained(&self) -> Option<String> {

@@ -131,7 +131,7 @@ fn observe(views: &Views, transport: &Transport, may_withdraw: bool) -> Observat
         peers: peers().collect(),
         older_peers: peers().filter(is_older).collect(),
         shards: views.demotion.symptoms.iter().map(|symptoms| *symptoms.lock()).collect(),
-        controller: views.reported_leader(PartitionId::CONTROL).0,
+        controller: views.reported_leader(PartitionId::CONTROL).0.filter(|node| views.is_up(*node)),
         revision: views.catalog().revision(),
         is_isolated: is_isolated(views),
         is_disk_full: views.problems.text_of(ProblemKind::DiskFull).is_some(),

@@ -177,7 +177,7 @@ impl Views {
     /// routed by [`Views::leader`] instead, because a broker can count as down by mistake for a moment.
     pub fn reported_leader(&self, id: PartitionId) -> (Option<NodeId>, Term) {
         let (leader, term) = self.leader(id);
-        (leader.filter(|node| self.is_up(*node) && !self.has_lost_quorum(id, term)), term)
+        (leader.filter(|node| self.is_running(*node) && !self.has_lost_quorum(id, term)), term)
     }
 
     /// Whether the voters in the status of this term have no majority. No status reports the end of a leadership, and a learner
@@ -189,7 +189,7 @@ impl Views {
         let homes = || placement.all().filter(|(_, replica)| known.voters.contains(&replica.0));
         let is_open = self.partition(id).is_some_and(|view| view.state().closed.is_none());
         let votes_here = is_open && homes().any(|(node, _)| Some(node) == self.node());
-        let down = homes().filter(|(node, _)| !self.is_up(*node)).count();
+        let down = homes().filter(|(node, _)| !self.is_running(*node)).count();
         !votes_here && down > 0 && 2 * down >= known.voters.len()
     }
 

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use rights::Rights;
 pub(crate) use rights::command;
 
+use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -109,6 +110,9 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 async fn add(context: &Context, rules: Vec<Rule>) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let added = admin.alter_rules(&[], &rules).await?.added;
+    if rules.iter().any(|rule| rule.deny) {
+        warn_of_outdated_nodes(&admin).await;
+    }
     if let Some(rule) = rules.first().filter(|rule| rule.deny)
         && admin.explain_access(rule).await.is_ok_and(|explanation| explanation.admin)
     {
@@ -130,6 +134,7 @@ async fn revoke(context: &Context, rules: Vec<Rule>) -> Result<(), Failure> {
         )));
     }
     let removed = admin.alter_rules(&rules, &[]).await?.removed;
+    warn_of_outdated_nodes(&admin).await;
     show(context, rules, json!({"removed": removed}))?;
     context.note(&format!("removed {}", counted(removed.into(), "rule")));
     Ok(())

@@ -4,6 +4,7 @@ use caudal_client::{ClusterState, PartitionState};
 use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};
+use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -209,7 +210,9 @@ pub(super) async fn run_balance(context: &Context, args: BalanceArgs) -> Result<
 }
 
 pub(super) async fn run_drain(context: &Context, node: i32, drain: bool) -> Result<(), Failure> {
-    context.connect().await?.admin().drain_node(node, drain).await?;
+    let admin = context.connect().await?.admin();
+    admin.drain_node(node, drain).await?;
+    warn_of_outdated_nodes(&admin).await;
     let done = match drain {
         true => format!("node {node} is draining: leadership is moving to other nodes"),
         false => format!("node {node} can lead partitions again"),

@@ -164,6 +164,7 @@ async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<P
     let (reported, warnings) = tokio::join!(told(admin), admin.warnings());
     health::add_reported(&mut problems, reported?.into_iter().map(to_wire));
     problems.extend(health::reported_warnings(if_supported(warnings)?.into_iter().map(to_wire)));
+    health::remove_unreliable(&mut problems);
     Ok((cluster, partitions, problems))
 }
 

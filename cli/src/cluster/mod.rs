@@ -7,6 +7,7 @@ mod info;
 mod layout;
 mod lost_offsets;
 mod nodes;
+pub(crate) mod outdated;
 mod partitions;
 mod pin;
 mod rebalance;

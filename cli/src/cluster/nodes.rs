@@ -36,6 +36,8 @@ struct NodeDocument {
     replaced_by: Option<i32>,
     release: Option<String>,
     supported_format_level: Option<u32>,
+    demotion: Option<String>,
+    recovering: bool,
 }
 
 /// The state of a broker in one word.
@@ -51,10 +53,14 @@ fn word(node: &NodeState) -> &'static str {
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let nodes = admin.node_details().await?.into_iter();
+    let mut demotions = admin.demotions().await?;
     let mut releases = optional(context, admin.node_releases()).await.unwrap_or_default();
     let nodes = nodes.map(
         |NodeDetails { state: node, is_controller, name, replaced_by, supported_format_level, .. }| {
+            let demotion = demotions.remove(&node.node_id);
             NodeDocument {
+                recovering: demotion.as_ref().is_some_and(|it| it.is_recovering),
+                demotion: demotion.map(|it| it.reason),
                 state: word(&node),
                 control_leader: is_controller,
                 name,
@@ -87,6 +93,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         "level",
         "name",
         "replaced-by",
+        "demoted",
     ];
     let mut table = Table::new(&columns).right(&[0, 5, 6]);
     for node in document.nodes {
@@ -103,6 +110,8 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
             node.supported_format_level.map_or("-".to_owned(), |level| level.to_string()),
             node.name.unwrap_or("-".to_owned()),
             node.replaced_by.map_or("-".to_owned(), |node| node.to_string()),
+            node.demotion
+                .map_or("-".to_owned(), |reason| reason + if node.recovering { " (recovering)" } else { "" }),
         ]);
     }
     context.print_table(&table)

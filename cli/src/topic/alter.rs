@@ -3,6 +3,7 @@
 use caudal_client::TopicAlteration;
 use serde::Serialize;
 
+use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -61,6 +62,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     });
     let admin = context.connect().await?.admin();
     let answers = admin.alter_topics(alterations.collect(), args.dry_run).await?;
+    if !args.dry_run && answers.iter().any(|(_, result)| result.is_ok()) {
+        warn_of_outdated_nodes(&admin).await;
+    }
 
     let mut tally = Tally::default();
     let mut topics = Vec::new();

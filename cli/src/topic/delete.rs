@@ -6,6 +6,7 @@ use caudal_client::{Admin, DeletedTopic, Each};
 use serde::Serialize;
 
 use super::borrowed;
+use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -63,6 +64,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         }
     }
     let answers = admin.delete_topics(&names, args.dry_run).await?;
+    if !args.dry_run && answers.iter().any(|(_, result)| result.is_ok()) {
+        warn_of_outdated_nodes(&admin).await;
+    }
 
     let mut tally = Tally::default();
     let topics = answers.into_iter().map(|(name, answer)| match tally.take(answer) {

@@ -11,6 +11,7 @@ use caudal_client::{Admin, UserKey};
 use serde_json::{Value, json};
 
 use super::certificate::default_file;
+use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::{Code, Failure};
@@ -146,6 +147,7 @@ pub(super) async fn revoke(context: &Context, name: &str, id: &str, yes: bool) -
     let admin = context.connect().await?.admin();
     confirm(&format!("revoke key {id} of user {name}, which stops the clients that use it"), yes)?;
     admin.revoke_user_key(name, id).await?;
+    warn_of_outdated_nodes(&admin).await;
     context.note(&format!("revoked key {id} of user {name}"));
     if context.json { context.print_json(&json!({"user": name, "revoked": id})) } else { Ok(()) }
 }

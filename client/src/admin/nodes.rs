@@ -25,6 +25,16 @@ pub struct NodeDetails {
     pub supported_format_level: Option<u32>,
 }
 
+/// A broker that leads only the partitions which no other broker can lead.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Demotion {
+    /// Such as `broken-link`. Later releases may add reasons.
+    pub reason: String,
+    /// The cause has ended, and the broker returns if it stays stable.
+    pub is_recovering: bool,
+}
+
 /// The outcome of [`Admin::remove_node_with_upgrade`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -57,6 +67,31 @@ impl Admin {
             state: node_state(node),
         });
         Ok(nodes.collect())
+    }
+
+    /// The demoted brokers, by node id. Brokers before release 0.6.0 report none.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn demotions(&self) -> Result<BTreeMap<i32, Demotion>, Error> {
+        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
+        let demoted = cluster.nodes.into_iter().filter(|node| !node.demotion.is_empty());
+        Ok(demoted
+            .map(|node| (node.node_id, Demotion { reason: node.demotion, is_recovering: node.recovering }))
+            .collect())
+    }
+
+    /// The brokers that have not confirmed all earlier changes of topics, users and ACLs, after a wait of up to 2 s. Call it
+    /// after you revoke access: a broker that is cut off from all others keeps its old users.
+    ///
+    /// # Errors
+    /// `Unsupported` before release 0.6.0; or there is no controller.
+    pub async fn outdated_nodes(&self) -> Result<Vec<i32>, Error> {
+        Ok(self
+            .client()
+            .call(methods::LIST_OUTDATED_NODES, wire::ListOutdatedNodesRequest {})
+            .await?
+            .node_ids)
     }
 
     /// The release of each broker that responds, by node id. Requires the permission to describe the cluster.

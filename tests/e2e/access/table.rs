@@ -193,6 +193,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
+        call("ListOutdatedNodes", &[], ()),
         call("ThrottleMoves", &[on_cluster(AlterConfigs)], ()),
         call("ListRemoteTopics", &[on_cluster(Describe)], ()),
         call("RecoverRemoteTopic", &[on_cluster(Alter)], ()),

@@ -81,6 +81,11 @@ impl Security {
         refusal.into()
     }
 
+    /// With outdated users and ACLs, neither an approval nor a denial can be trusted. The holder of the cluster key needs neither.
+    pub(super) fn check_metadata(&self) -> Result<(), Refusal> {
+        if self.views.demotion.is_stale() { Err(Refusal::StaleMetadata) } else { Ok(()) }
+    }
+
     fn verdict_on(&self, caller: &Caller, right: Right<'_>) -> Verdict {
         self.verdict(caller, |access, user| access.decide(user, Some(caller.host()), right).allows())
     }
@@ -111,6 +116,9 @@ impl Security {
     }
 
     fn enforce(&self, caller: &Caller, right: Right<'_>, verdict: Verdict) -> Result<Allowed, Refusal> {
+        if matches!(caller.identity, Identity::User(_)) {
+            self.check_metadata()?;
+        }
         let refusal = match verdict {
             Verdict::Allowed => return Ok(Allowed(())),
             Verdict::Ended(ended) => ended,
@@ -204,5 +212,34 @@ impl RequestContext {
     pub(crate) fn as_broker(&self) -> RequestContext {
         let caller = Caller { identity: Identity::Broker, ..Caller::NOBODY };
         RequestContext { caller, forwarding: ForwardHeaders::default(), ..self.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use caudal_broker_base::rights::UserId;
+    use caudal_broker_node::demotion::Assessment;
+
+    use super::*;
+    use crate::access::caller::ProvenBy;
+
+    #[test]
+    fn a_stale_broker_neither_allows_nor_denies_a_user_but_serves_the_operator() {
+        let context = crate::server::detached().unwrap();
+        let security = &context.security;
+        let user = Caller { identity: security.identity(UserId(1), ProvenBy::ClusterKey), ..Caller::NOBODY };
+        let operator = Caller { identity: Identity::Operator, ..Caller::NOBODY };
+        let error =
+            |caller, verdict| security.enforce(caller, Right::topic(Operation::Read, "t"), verdict).err();
+        assert_eq!(error(&user, Verdict::Allowed), None);
+
+        let mut assessment = Assessment::default();
+        assessment.verdict.is_stale = true;
+        context.views.demotion.publish(Arc::new(assessment));
+        assert_eq!(error(&user, Verdict::Allowed), Some(Refusal::StaleMetadata));
+        assert_eq!(error(&user, Verdict::Denied), Some(Refusal::StaleMetadata));
+        assert_eq!(error(&operator, Verdict::Allowed), None);
     }
 }

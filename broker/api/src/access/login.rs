@@ -267,6 +267,7 @@ impl Security {
         mechanism: Mechanism,
         proves: impl Fn(&Keys) -> Option<T>,
     ) -> Result<(Identity, T), Refusal> {
+        self.check_metadata()?;
         let guesser = (caller.host(), shown(name));
         let pause_ms = self.guesses.turn(&guesser, self.clock.now().mono_ms)?;
         if pause_ms > 0 {
@@ -294,7 +295,7 @@ impl Security {
     fn failed(&self, caller: &Caller, user: &str, why: &'static str) -> Refusal {
         self.audit_failure(caller, user, why);
         match self.views.topics_are_known() {
-            true => AccessRefusal::NotAuthenticated { why }.into(),
+            true => self.check_metadata().err().unwrap_or(AccessRefusal::NotAuthenticated { why }.into()),
             // The user may be in commands that this broker has not applied since its start.
             false => Refusal::LeaderNotReady,
         }

@@ -119,6 +119,7 @@ impl RequestContext {
     }
 
     fn check_claim(&self, claim: AccessKeyClaim<'_>) -> Result<AccessKey, SignatureError> {
+        self.security.check_metadata()?;
         // A broker that is starting may not have applied the key's creation yet.
         let (now, is_current) = (self.clock.now(), self.views.topics_are_known());
         let Some(key) = self.access_key(claim.key_id) else {

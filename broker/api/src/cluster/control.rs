@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{AccessChange, Quota, RemoteChange, Reply, Request, SubjectKind, UserChange};
 use caudal_proto::{methods, v1};
-use tokio::task::JoinSet;
+use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use crate::RequestContext;
 use crate::access::check::Allowed;
-use crate::errors::of_controller;
+use crate::errors::{Failed, of_controller};
 use crate::limits::ACCESS_APPLIED_WAIT_MS;
 
 /// The pause before a broker is asked again whether it has applied a change.
@@ -34,20 +34,45 @@ pub(crate) async fn decide(
     deciding.await.map_err(of_controller)
 }
 
-/// Waits until the live brokers have applied this revision of the catalog, so that a client sees its change on each of them.
-pub(crate) async fn wait_for_brokers(context: &RequestContext, revision: u64) {
-    let catalog = context.views.catalog();
-    let waiting: JoinSet<()> =
-        catalog.members().map(|member| applied(context.clone(), member.id, revision)).collect();
-    // A slow broker gets it later; the change is made all the same.
-    let _ = timeout(Duration::from_millis(ACCESS_APPLIED_WAIT_MS), waiting.join_all()).await;
+impl RequestContext {
+    /// The brokers that have not confirmed all earlier changes of the catalog. One that hears nobody cannot notice that itself.
+    ///
+    /// # Errors
+    /// There is no controller.
+    pub async fn list_outdated_nodes(&self) -> Result<v1::ListOutdatedNodesResponse, Failed> {
+        let request = v1::ListOutdatedNodesRequest {};
+        if let Some(response) =
+            self.forward(PartitionId::CONTROL, methods::LIST_OUTDATED_NODES, &request).await?
+        {
+            return Ok(response);
+        }
+        let outdated = wait_for_brokers(self, self.views.catalog().revision()).await;
+        Ok(v1::ListOutdatedNodesResponse { node_ids: outdated.iter().map(|node| node.0).collect() })
+    }
 }
 
-async fn applied(context: RequestContext, node: NodeId, revision: u64) {
-    while context.views.is_up(node) && revision_at(&context, node).await.is_some_and(|there| there < revision)
+/// Waits until the live brokers have applied this revision of the catalog, so that a client sees its change on each of them.
+/// Returns the brokers that have not. They get the change later.
+pub(crate) async fn wait_for_brokers(context: &RequestContext, revision: u64) -> Vec<NodeId> {
+    let wait = |node| async move {
+        let applied =
+            timeout(Duration::from_millis(ACCESS_APPLIED_WAIT_MS), has_applied(context, node, revision));
+        (applied.await != Ok(true)).then_some(node)
+    };
+    let nodes: Vec<NodeId> = context.views.catalog().members().map(|member| member.id).collect();
+    join_all(nodes.into_iter().map(wait)).await.into_iter().flatten().collect()
+}
+
+async fn has_applied(context: &RequestContext, node: NodeId, revision: u64) -> bool {
+    while context.views.is_up(node)
+        && let Some(there) = revision_at(context, node).await
     {
+        if there >= revision {
+            return true;
+        }
         sleep(ASK_AGAIN).await;
     }
+    false
 }
 
 async fn revision_at(context: &RequestContext, node: NodeId) -> Option<u64> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_runtime::demotion::cause_name;
 use caudal_broker_runtime::process::{self, DiskReading};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{LEVEL, Member, MoveReason, PartitionPlacement, Pin, Topic};
@@ -149,12 +150,15 @@ fn node(context: &RequestContext, member: &Member) -> v1::NodeDescription {
         replicas += 1;
         leaders += u32::from(context.views.reported_leader(id).0 == Some(member.id));
     }
+    let standing = context.views.standing(member.id);
     v1::NodeDescription {
         node_id: member.id.0,
         address: member.address.clone(),
         peer_address: member.peer_address.clone(),
         rack: member.rack.clone().unwrap_or_default(),
-        up: context.views.is_up(member.id),
+        up: context.views.is_running(member.id),
+        demotion: cause_name(standing).unwrap_or_default().to_owned(),
+        recovering: standing.is_recovering,
         draining: member.draining,
         removing: member.removing,
         leaders,
@@ -182,7 +186,7 @@ fn partition(
     let closed = view.and_then(|view| view.state().closed.clone());
     let replicas = required_replicas(placement, told.as_ref()).into_iter().map(|(node, replica)| {
         let (voter, in_step) = voter_and_in_step(told.as_ref(), replica, leader.is_some());
-        let in_step = in_step && context.views.is_up(node);
+        let in_step = in_step && context.views.is_running(node);
         v1::ReplicaState { node_id: node.0, replica_id: replica.0, voter, in_step }
     });
     let target: Vec<i32> = placement.moving.iter().flatten().map(|(node, _)| node.0).collect();

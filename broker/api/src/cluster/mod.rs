@@ -2,6 +2,7 @@
 
 pub mod balancer;
 pub(crate) mod control;
+mod demotions;
 mod describe;
 pub(crate) mod levels;
 mod lost_offsets;
@@ -17,7 +18,6 @@ mod throttles;
 
 use caudal_broker_base::ids::PartitionId;
 pub use caudal_broker_base::ids::{NodeId, ReplicaId};
-use caudal_broker_runtime::isolation::is_isolated;
 pub use caudal_broker_state::Member;
 
 pub use self::describe::{LocalReplica, Quorum};
@@ -45,9 +45,9 @@ impl RequestContext {
         self.views.is_up(node)
     }
 
-    /// Whether this broker cannot reach a majority of the cluster.
-    pub fn is_isolated(&self) -> bool {
-        is_isolated(&self.views)
+    /// Whether this broker is isolated or has withdrawn, so that clients should use the others.
+    pub fn redirects_clients(&self) -> bool {
+        self.views.redirects_clients()
     }
 
     /// Whether this broker has just founded a cluster, and may yet exit because it belongs to another one. A topic would prevent
@@ -59,7 +59,8 @@ impl RequestContext {
     /// HOST:PORT of a broker's Kafka endpoint at this position; `None` if it is down or has no Kafka listener. An isolated broker
     /// cannot tell which brokers are down, and its clients may well reach them: it reports their last known addresses.
     pub fn kafka_address(&self, node: NodeId, endpoint: usize) -> Option<String> {
-        self.known_kafka_address(node, endpoint).filter(|_| self.is_up(node) || self.is_isolated())
+        self.known_kafka_address(node, endpoint)
+            .filter(|_| self.views.is_running(node) || self.redirects_clients())
     }
 
     /// As [`RequestContext::kafka_address`], but also for a broker that went down within the last `ms`.
@@ -69,7 +70,8 @@ impl RequestContext {
             return None;
         }
         let was_up = self.views.was_up_since(node, self.clock.now().mono_ms.saturating_sub(ms));
-        self.known_kafka_address(node, endpoint).filter(|_| was_up || self.is_isolated())
+        self.known_kafka_address(node, endpoint)
+            .filter(|_| was_up || self.views.is_running(node) || self.redirects_clients())
     }
 
     fn known_kafka_address(&self, node: NodeId, endpoint: usize) -> Option<String> {

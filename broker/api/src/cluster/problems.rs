@@ -27,6 +27,7 @@ impl RequestContext {
             response.warnings.extend(single_voter(self));
         }
         if !own {
+            super::demotions::report(self, &mut response);
             let others = elsewhere(self).await;
             response.problems.extend(others.problems);
             response.warnings.extend(others.warnings);

@@ -45,7 +45,9 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::MoveUnderWay { .. } => (Reason::MoveUnderWay, Wrong),
         Refusal::NoMove { .. } => (Reason::NoMove, Wrong),
         Refusal::MajorityIntact { .. } => (Reason::MajorityIntact, Wrong),
-        Refusal::Unheard { .. } | Refusal::CutOff | Refusal::LevelRises => (Reason::LeaderNotReady, Again),
+        Refusal::Unheard { .. } | Refusal::CutOff | Refusal::StaleMetadata | Refusal::LevelRises => {
+            (Reason::LeaderNotReady, Again)
+        }
         Refusal::OldBroker { .. } => (Reason::OldBroker, Wrong),
         Refusal::WrongCluster => (Reason::WrongCluster, Elsewhere),
         Refusal::CannotRemove { .. } => (Reason::CannotRemoveNode, Wrong),
@@ -263,6 +265,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         | Refusal::Repairing { .. }
         | Refusal::LevelRises
         | Refusal::CutOff
+        | Refusal::StaleMetadata
         | Refusal::WrongCluster
         | Refusal::NoController
         | Refusal::ControllerLost

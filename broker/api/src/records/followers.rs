@@ -27,11 +27,14 @@ impl RequestContext {
     /// `None` unless follower fetching is on. An isolated broker does not know which replicas are in sync, so it is off there.
     pub fn nearby(&self, rack: &str) -> Option<Nearby> {
         let directory = &self.about.directory;
-        if rack.is_empty() || !directory.me().follower_fetching || self.is_isolated() {
+        if rack.is_empty() || !directory.me().follower_fetching || self.redirects_clients() {
             return None;
         }
         let (catalog, mut others) = (self.views.catalog(), Vec::new());
         for member in catalog.members().filter(|member| member.rack.as_deref() == Some(rack)) {
+            if self.views.standing(member.id).is_withdrawn {
+                continue;
+            }
             if Some(member.id) == self.views.node() {
                 return Some(Nearby::Here);
             }
@@ -76,6 +79,7 @@ pub(super) fn readable(
     let end = view.follower_end(&reader, visibility).ok_or_else(not_leader)?;
     let serves = locate::check_epoch(epoch, view.state().epoch).is_ok()
         && (view.log_start()..=reader.written_end()).contains(&offset)
+        && !context.views.demotion.is_impaired()
         && context.views.node().is_some_and(|node| context.views.is_in_sync(view.id, node));
     if !serves {
         return Err(not_leader());

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadError, Reader, Visibility};
-use caudal_broker_runtime::isolation::is_isolated;
 use caudal_broker_runtime::partition_view::{PartitionState, PartitionView};
 use caudal_broker_runtime::views::Views;
 
@@ -42,7 +41,7 @@ pub(crate) fn serves(views: &Views, view: &PartitionView, state: &PartitionState
     match state.leader {
         Some(leader) if views.node() != Some(leader) => Err(locate::not_leader(views, view.id)),
         // An election takes a moment, but an isolated broker would never learn its result.
-        None if is_isolated(views) => Err(locate::not_leader(views, view.id)),
+        None if views.redirects_clients() => Err(locate::not_leader(views, view.id)),
         _ => Ok(false),
     }
 }

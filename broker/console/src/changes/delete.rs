@@ -11,7 +11,7 @@ use crate::pages::transactions;
 use crate::reply::{Failure, Outcome};
 use crate::view::layout::Section;
 use crate::view::text::{count, known, plural};
-use crate::view::widgets::figures;
+use crate::view::widgets::{Tone, figures, notice};
 
 pub(crate) async fn topic(call: &Call) -> Outcome {
     let (target, name) = (&Target::find(call, Operation::Delete)?, &call.topic);
@@ -24,7 +24,7 @@ pub(crate) async fn topic(call: &Call) -> Outcome {
             details: if validate_only {
                 contents(call, deleted.partitions).await?
             } else {
-                html! {}
+                outdated_brokers(call).await
             },
             confirm: Some(name.clone()),
             pinned: vec![target.pin.clone()],
@@ -103,4 +103,13 @@ pub(crate) async fn transaction(call: &Call) -> Outcome {
         is_harmless: false,
     };
     change.respond(run).await
+}
+
+async fn outdated_brokers(call: &Call) -> Markup {
+    let outdated = call.context.list_outdated_nodes().await.unwrap_or_default().node_ids;
+    html! {
+        @for node in outdated {
+            (notice(Tone::Warning, html! { "Broker " (node) " has not confirmed this change, and may still serve the topic." }))
+        }
+    }
 }

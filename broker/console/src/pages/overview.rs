@@ -90,7 +90,13 @@ fn broker_table(cluster: &v1::DescribeClusterResponse, statistics: &[v1::BrokerS
                 @if cluster.control_leader == Some(node.node_id) { " " span.tag { "controller" } }
                 div.hint { (visible(&node.address)) @if !node.rack.is_empty() { span.wide { " · rack " (visible(&node.rack)) } } }
             },
-            state,
+            html! {
+                (state)
+                @if !node.demotion.is_empty() {
+                    " " (badge(Tone::Warning, "Demoted"))
+                    div.hint { (node.demotion) @if node.recovering { ", recovering" } }
+                }
+            },
             known(own.map(|own| html! { (own.version) div.hint { "up " (show_duration(own.uptime_ms.cast_signed())) } })),
             html! { (count(node.leaders)) },
             html! { (count(node.replicas)) },

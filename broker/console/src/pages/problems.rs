@@ -28,6 +28,7 @@ pub(super) async fn find(
     problems.extend(health::reported_warnings(
         reported.warnings.into_iter().filter(|it| it.kind != "balancer-moving"),
     ));
+    health::remove_unreliable(&mut problems);
     Ok(problems)
 }
 

@@ -68,6 +68,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::LeaderNotReady,
         Refusal::LevelRises,
         Refusal::CutOff,
+        Refusal::StaleMetadata,
         Refusal::WrongCluster,
         Refusal::NoController,
         Refusal::ControllerLost,

@@ -90,6 +90,7 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(EXPORT_CREDENTIALS, Access(Alter), async |api, _| api.export_credentials().await),
         // The cluster.
         unary(DESCRIBE_CLUSTER, Login, async |api, _| ok(api.describe_cluster())),
+        unary(LIST_OUTDATED_NODES, Login, async |api, _| api.list_outdated_nodes().await),
         unary(LIST_PROBLEMS, Cluster(Describe), async |api, it| api.list_problems(it.own).await),
         // The broker also leaves out the groups and brokers that the caller may not describe.
         unary(GET_STATISTICS, Topic(Describe), async |api, it| api.statistics(it).await),

@@ -48,7 +48,7 @@ impl Kafka {
     /// The broker that clients see as the controller. Any broker will do, because it forwards what the real leader decides.
     /// An isolated broker names none.
     pub(super) fn controller(&self, brokers: &[NodeEndpoint]) -> i32 {
-        if self.context.is_isolated() {
+        if self.context.redirects_clients() {
             return -1;
         }
         let leader = self.context.leader(PartitionId::CONTROL).0.map(|node| node.0);

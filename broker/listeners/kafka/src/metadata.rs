@@ -49,7 +49,7 @@ pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request
             allowed::on_topic(kafka, name, request.include_topic_authorized_operations);
     }
     if response.topics.is_empty() || !response.topics.iter().all(|topic| is_led_here(kafka, topic)) {
-        kafka.redirect_if_isolated();
+        kafka.redirect_if_demoted();
     }
     let told = |broker: NodeEndpoint| Broker {
         node_id: broker.node_id,

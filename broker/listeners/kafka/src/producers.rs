@@ -13,6 +13,11 @@ pub(super) async fn init(kafka: &Kafka, header: &RequestHeader, request: Request
         Some(id) => {
             transactions::coordinator::init(kafka, header, id, &request).await.map(|it| (it.id, it.epoch))
         }
+        None if kafka.context.redirects_clients() => {
+            // Waiting for a controller that this broker may not reach would keep the client here.
+            kafka.redirect_if_demoted();
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        }
         None => kafka.context.init_producer(None).await.map_err(|failed| code(failed.error().reason())),
     };
     match producer {

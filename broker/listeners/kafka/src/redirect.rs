@@ -1,4 +1,4 @@
-//! Sends the clients of an isolated broker to other brokers.
+//! Sends the clients of an isolated or withdrawn broker to other brokers.
 //!
 //! Kafka clients ask for metadata over a connection that is already open, and they forget brokers that a response omits. So an
 //! isolated broker lists all brokers (`brokers.rs`), and closes the connection of a client that needs one of the others. A
@@ -15,9 +15,9 @@ use super::limits::REDIRECT_MS;
 pub(crate) struct Redirect(AtomicU64);
 
 impl Kafka {
-    /// Notes that the client needs another broker. If this one is isolated, the connection is closed after [`REDIRECT_MS`].
-    pub(super) fn redirect_if_isolated(&self) {
-        if self.redirect.0.load(Ordering::Relaxed) == 0 && self.context.is_isolated() {
+    /// Notes that the client needs another broker. If this one is demoted, the connection is closed after [`REDIRECT_MS`].
+    pub(super) fn redirect_if_demoted(&self) {
+        if self.redirect.0.load(Ordering::Relaxed) == 0 && self.context.redirects_clients() {
             self.redirect.0.store(self.context.clock().now().mono_ms + REDIRECT_MS, Ordering::Relaxed);
         }
     }
@@ -28,12 +28,12 @@ impl Kafka {
         Some(Duration::from_millis(at_ms.saturating_sub(self.context.clock().now().mono_ms)))
     }
 
-    /// Whether the connection is to be closed now. If the broker is no longer isolated by then, it stays open.
+    /// Whether the connection is to be closed now. If the broker is no longer demoted by then, it stays open.
     pub(super) fn take_redirect(&self) -> bool {
         if self.redirect_in() != Some(Duration::ZERO) {
             return false;
         }
         self.redirect.0.store(0, Ordering::Relaxed);
-        self.context.is_isolated()
+        self.context.redirects_clients()
     }
 }

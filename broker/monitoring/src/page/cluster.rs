@@ -3,6 +3,7 @@
 use std::fmt;
 
 use caudal_broker_node::{Led, ShardStats};
+use caudal_broker_runtime::demotion::CAUSES;
 use caudal_broker_runtime::problems::ProblemKind;
 use caudal_broker_runtime::usage;
 use caudal_proto::peer::Class;
@@ -21,6 +22,10 @@ pub(super) fn write(broker: &RunningBroker, stats: &[ShardStats], writer: &mut W
             samples.add(&[("node", member.id.to_string())], up)
         })
     })?;
+    let assessment = views.demotion.assessment();
+    let causes = CAUSES.iter().map(|(cause, name, _)| (*name, f64::from(*cause == assessment.own.cause())));
+    labelled(writer, &f::DEMOTED, "reason", &causes.collect())?;
+    writer.one(&f::FAULTY_LINKS, assessment.links.len() as f64)?;
     writer.one(&f::CONTROL_LEADER, f64::from(u8::from(views.leads_control())))?;
     // An isolated broker would count every partition of the others.
     let offline = if views.leads_control() { views.offline_partitions() } else { 0 };

@@ -98,6 +98,7 @@ fn on_the_cluster() -> Vec<Case> {
     let recovery = with!(v1::RecoverPartitionRequest { topic: ABSENT, accept_loss: true });
     let transfer = with!(v1::TransferLeaderRequest { topic: READ, node_id: 9 });
     vec![
+        case(LIST_OUTDATED_NODES, Default::default()),
         case(LIST_PROBLEMS, Default::default()),
         case(GET_STATISTICS, with!(v1::GetStatisticsRequest { topics: true })),
         case(SCRUB, Default::default()),

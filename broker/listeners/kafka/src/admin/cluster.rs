@@ -29,7 +29,7 @@ pub(crate) async fn describe(kafka: &Kafka, header: &RequestHeader, request: Req
             ..Response::default()
         };
     }
-    kafka.redirect_if_isolated();
+    kafka.redirect_if_demoted();
     let brokers = kafka.brokers();
     Response {
         cluster_id: kafka.context.cluster_id().into(),

@@ -27,7 +27,10 @@ pub(crate) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request
     // In `send_offsets_to_transaction`, librdkafka 2.16 tries three times within half a second, and then hangs.
     let waits = key_type == GROUP && kafka.is_librdkafka.load(Relaxed);
     for _ in 0..COORDINATOR_WAIT_MS / COORDINATOR_POLL_MS {
-        if !waits || found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE || kafka.context.is_isolated() {
+        if !waits
+            || found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE
+            || kafka.context.redirects_clients()
+        {
             break;
         }
         tokio::time::sleep(Duration::from_millis(COORDINATOR_POLL_MS)).await;
@@ -67,7 +70,7 @@ fn one(kafka: &Kafka, key: ByteString, key_type: i8) -> Coordinator {
         Err(refusal) => return refused(codes::group(&refusal), &refusal.to_string()),
     };
     if leader.map(|node| node.0) != Some(kafka.context.node()) {
-        kafka.redirect_if_isolated();
+        kafka.redirect_if_demoted();
     }
     match leader.and_then(|node| kafka.endpoint(node)) {
         Some(broker) => Coordinator {

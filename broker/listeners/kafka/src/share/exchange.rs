@@ -192,7 +192,7 @@ impl<'a> Exchange<'a> {
         if !error.is_temporary() && error.code != ErrorCode::TOPIC_AUTHORIZATION_FAILED {
             return Err(error);
         }
-        self.kafka.redirect_if_isolated();
+        self.kafka.redirect_if_demoted();
         for (id, _) in take(&mut self.sources) {
             self.fail_acknowledgement(id, error.clone().if_temporary(ErrorCode::REQUEST_TIMED_OUT));
         }
