@@ -20,6 +20,7 @@ mod reverted;
 mod secured;
 mod seedless;
 mod shards;
+mod watchdog_thread;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -53,8 +54,8 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, demotion, disk_space, disk_usage, memory,
-    remote_health, system_limits, watchdog,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, memory, remote_health,
+    system_limits,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis, schemas};
@@ -452,10 +453,8 @@ impl Broker {
                 () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
-                () = demotion::watch(&self.views, &self.transport, &self.mailboxes, self.config.demotion) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
-                () = watchdog::watch(&self.meters, &self.views.problems) => {}
                 () = remote_health::watch(self.clock, &self.views) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 ended = self.watch_cluster() => outcome = ended,

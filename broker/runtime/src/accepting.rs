@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::sleep;
 
@@ -19,6 +19,8 @@ pub(super) use self::clients::Room;
 use super::connections::{Connection, Counted};
 use super::lifecycle::{Lifecycle, Phase};
 use super::meters::ShardMeter;
+pub use super::socket::ClientSockets;
+use super::socket::{Role, Socket, Tracked};
 use super::tls::{Acceptor, Detached, Proof, Stream};
 use crate::limits;
 
@@ -83,10 +85,12 @@ impl FromBrokers {
     /// Queues a connection. `permit` is held as long as it is open.
     pub(super) fn push(
         &self,
-        stream: Stream,
+        mut stream: Stream,
         from: SocketAddr,
         permit: OwnedSemaphorePermit,
+        sockets: &Arc<ClientSockets>,
     ) -> io::Result<()> {
+        stream.socket_mut().track(sockets)?;
         let waiting = (stream.detach()?, from, Room::of_broker(permit));
         self.sender
             .try_send(waiting)
@@ -115,6 +119,8 @@ pub struct ClientListener {
     pub meter: Arc<ShardMeter>,
     /// Further connections for the same server.
     pub brokers: Option<Arc<FromBrokers>>,
+    /// Where the socket and its connections are tracked.
+    pub sockets: Arc<ClientSockets>,
 }
 
 impl ClientListener {
@@ -141,14 +147,15 @@ impl ClientListener {
     /// # Errors
     /// The socket cannot be used.
     pub fn accepting(self) -> io::Result<(Accepted, impl Future<Output = ()>)> {
-        let ClientListener { socket, max, greeting, acceptor, meter, brokers } = self;
-        let socket = TcpListener::from_std(socket)?;
+        let ClientListener { socket, max, greeting, acceptor, meter, brokers, sockets } = self;
+        let mut socket = Tracked::new(TcpListener::from_std(socket)?);
+        socket.track(&sockets, Role::Listener)?;
         let (accepted, connections) = mpsc::channel(ACCEPTED_WAITING);
         let strangers = Strangers { greeting, told: AtomicU8::new(0) };
         let this =
             Arc::new(Accepting { acceptor, strangers, logged_failures: Mutex::default(), meter, accepted });
         Ok((connections, async move {
-            tokio::join!(this.clients(socket, max), this.brokers(brokers));
+            tokio::join!(this.clients(socket.get(), max, &sockets), this.brokers(brokers));
         }))
     }
 }
@@ -164,16 +171,19 @@ struct Accepting {
 }
 
 impl Accepting {
-    async fn clients(self: &Arc<Self>, socket: TcpListener, max: usize) {
+    async fn clients(self: &Arc<Self>, listener: &TcpListener, max: usize, sockets: &Arc<ClientSockets>) {
         let permits = Arc::new(Semaphore::new(max));
         self.meter.listeners.lock().push((Arc::downgrade(&permits), max));
         let clients = Clients::new(max.div_ceil(2));
         loop {
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-            match socket.accept().await {
+            match listener.accept().await {
                 Ok((tcp, peer)) => {
                     let Some(room) = clients.room(peer.ip(), permit) else { continue };
-                    tokio::spawn(Arc::clone(self).hand_over(tcp, peer, room));
+                    let mut socket = Socket::new(tcp);
+                    if socket.track(sockets).is_ok() {
+                        tokio::spawn(Arc::clone(self).hand_over(socket, peer, room));
+                    }
                 }
                 Err(error) => {
                     tracing::warn!("cannot accept a connection: {error}; trying again");
@@ -194,11 +204,11 @@ impl Accepting {
 
     /// Passes a connection to the server once the client has sent its first bytes, or has finished its TLS handshake. Until then
     /// it only costs a small task, and not the server's buffers, which are ten times as large. It counts all the same.
-    async fn hand_over(self: Arc<Self>, tcp: TcpStream, peer: SocketAddr, room: Room) {
+    async fn hand_over(self: Arc<Self>, socket: Socket, peer: SocketAddr, room: Room) {
         let counted = Counted::new(&self.meter);
         let mut overdue = Box::pin(sleep(Duration::from_millis(limits::HANDSHAKE_MS)));
         let begun = tokio::select! {
-            begun = self.begin(tcp, peer) => begun,
+            begun = self.begin(socket, peer) => begun,
             () = overdue.as_mut() => return,
             () = self.accepted.closed() => return,
         };
@@ -221,13 +231,14 @@ impl Accepting {
         logged.len() < limits::TLS_FAILURES_LOGGED_MAX && logged.insert(error.to_string())
     }
 
-    async fn begin(&self, tcp: TcpStream, peer: SocketAddr) -> io::Result<Stream> {
+    async fn begin(&self, socket: Socket, peer: SocketAddr) -> io::Result<Stream> {
+        let tcp = socket.tcp()?;
         tcp.set_nodelay(true)?;
         let mut first = [0];
         if tcp.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let io = self.acceptor.accept(tcp).await?;
+        let io = self.acceptor.accept_socket(socket).await?;
         if io.proof() == Proof::Plaintext
             && let Some(speaks) = self.strangers.unheard(first[0])
         {
@@ -245,9 +256,14 @@ mod tests {
     use std::task::Poll;
 
     use socket2::{Domain, Socket, Type};
+    use tokio::io::AsyncReadExt;
+    use tokio::time::timeout;
 
     use super::*;
     use crate::tls::Port;
+
+    /// It only ends a test that hangs.
+    const PATIENCE: Duration = Duration::from_secs(30);
 
     fn connect(from: Ipv4Addr, to: SocketAddr) -> TcpStream {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
@@ -257,7 +273,7 @@ mod tests {
     }
 
     /// A listener for four connections.
-    fn listening() -> (SocketAddr, mpsc::Receiver<io::Result<Connection>>) {
+    fn listening(sockets: Arc<ClientSockets>) -> (SocketAddr, mpsc::Receiver<io::Result<Connection>>) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let to = listener.local_addr().unwrap();
@@ -265,13 +281,14 @@ mod tests {
         let life = Arc::<Lifecycle>::default();
         life.serve();
         let (acceptor, meter) = (Acceptor::new(&Arc::default(), Port::Grpc), Arc::new(ShardMeter::new(&[])));
-        let listener = ClientListener { socket: listener, max: 4, greeting, acceptor, meter, brokers: None };
+        let listener =
+            ClientListener { socket: listener, max: 4, greeting, acceptor, meter, brokers: None, sockets };
         (to, listener.accept(life).unwrap())
     }
 
     #[tokio::test]
     async fn an_end_is_noticed_behind_what_was_not_read() {
-        let (to, mut accepted) = listening();
+        let (to, mut accepted) = listening(Arc::default());
         let mut client = connect(Ipv4Addr::LOCALHOST, to);
         io::Write::write_all(&mut client, b"x and more").unwrap();
         let connection = accepted.recv().await.unwrap().unwrap();
@@ -283,7 +300,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_client_leaves_connections_for_others() {
-        let (to, mut accepted) = listening();
+        let (to, mut accepted) = listening(Arc::default());
         let (greedy, other) = (Ipv4Addr::new(127, 0, 0, 1), Ipv4Addr::new(127, 0, 0, 2));
         let mut open = Vec::new();
         for from in [greedy, greedy, other] {
@@ -298,6 +315,60 @@ mod tests {
         let mut connection = connect(greedy, to);
         io::Write::write_all(&mut connection, b"x").unwrap();
         assert_eq!(accepted.recv().await.unwrap().unwrap().peer().ip(), greedy);
+    }
+
+    fn greet(to: SocketAddr) -> TcpStream {
+        let mut client = connect(Ipv4Addr::LOCALHOST, to);
+        io::Write::write_all(&mut client, b"x").unwrap();
+        client
+    }
+
+    /// Blocks the thread, and calls `step` before each check.
+    fn is_disconnected(mut client: TcpStream, step: impl Fn()) -> bool {
+        client.set_read_timeout(Some(PATIENCE / 100)).unwrap();
+        (0..100).any(|_| {
+            step();
+            !client.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+        })
+    }
+
+    #[tokio::test]
+    async fn the_clients_of_a_blocked_shard_are_disconnected_until_it_resumes() {
+        let sockets = Arc::<ClientSockets>::default();
+        let (to, mut accepted) = listening(Arc::clone(&sockets));
+        let silent = connect(Ipv4Addr::LOCALHOST, to);
+        let served = greet(to);
+        let mut connection = accepted.recv().await.unwrap().unwrap();
+        connection.reattach().unwrap();
+
+        // Until the next await, this runtime is a blocked shard.
+        assert!(is_disconnected(served, || sockets.suspend()), "an open connection");
+        assert!(is_disconnected(silent, || sockets.suspend()), "one in its handshake");
+        assert!(is_disconnected(greet(to), || sockets.suspend()), "a new one");
+
+        let unread = timeout(PATIENCE, connection.read_u8()).await.unwrap();
+        assert!(unread.is_err() || !cfg!(target_os = "linux"), "the abandoned request is discarded");
+        drop(connection);
+        let late = greet(to);
+        let is_rejected = tokio::task::spawn_blocking(|| is_disconnected(late, || ())).await.unwrap();
+        assert!(is_rejected, "a shard that is not blocked rejects clients too");
+
+        sockets.resume();
+        let _client = greet(to);
+        let mut connection = timeout(PATIENCE, accepted.recv()).await.unwrap().unwrap().unwrap();
+        assert_eq!(connection.read_u8().await.unwrap(), b'x');
+    }
+
+    #[tokio::test]
+    async fn a_forwarded_connection_that_waits_for_a_blocked_shard_is_disconnected() {
+        let (server, mut client) = crate::tls::tests::pair().await;
+        let from = server.socket().tcp().unwrap().peer_addr().unwrap();
+        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let sockets = Arc::<ClientSockets>::default();
+        let queue = FromBrokers::default();
+        queue.push(server, from, permit, &sockets).unwrap();
+        sockets.suspend();
+        assert!(timeout(PATIENCE, client.read_u8()).await.unwrap().is_err());
     }
 
     #[test]

@@ -15,12 +15,16 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 pub use self::reporting::{CAUSES, cause_name, explain};
+use crate::accepting::ClientSockets;
 use crate::isolation::is_isolated;
 use crate::mailbox::{Mail, Mailbox};
 use crate::peers::{Probers, Transport};
 use crate::problems::ProblemKind;
 use crate::shard::ShardInput;
 use crate::views::Views;
+
+/// How often a hung broker rejects the connections that the kernel has queued.
+const REJECTIONS_PER_STEP: u32 = 5;
 
 /// What the monitor shares with the shards and the listeners.
 pub struct Demotion {
@@ -116,7 +120,21 @@ pub async fn watch(views: &Views, transport: &Arc<Transport>, mailboxes: &[Mailb
 
         views.isolation.note(observed.is_isolated);
         reporting::report(&views.problems, &observed, &previous, &assessment);
-        sleep(Duration::from_millis(STEP_MS)).await;
+        wait_for_next_step(transport.client_sockets(), assessment.own).await;
+    }
+}
+
+/// Meanwhile, a hung broker disconnects its clients, which would otherwise wait for their request timeouts.
+async fn wait_for_next_step(sockets: &ClientSockets, own: Standing) {
+    let step = Duration::from_millis(STEP_MS);
+    if is_hung(own) {
+        for _ in 0..REJECTIONS_PER_STEP {
+            sockets.suspend();
+            sleep(step / REJECTIONS_PER_STEP).await;
+        }
+    } else {
+        sockets.resume();
+        sleep(step).await;
     }
 }
 

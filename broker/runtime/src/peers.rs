@@ -50,7 +50,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::accepting::FromBrokers;
+use super::accepting::{ClientSockets, FromBrokers};
 use super::clock::Clock;
 use super::mailbox::{Mail, Mailbox};
 pub use directory::{Contact, Directory, Me, Membership};
@@ -88,6 +88,7 @@ pub struct Transport {
     mailboxes: Arc<[Mailbox]>,
     clock: Clock,
     from_brokers: Arc<FromBrokers>,
+    client_sockets: Arc<ClientSockets>,
     /// Set when another broker says that the cluster has removed this one; the text is its message.
     removed: watch::Sender<Option<String>>,
     stranger: Mutex<Option<Stranger>>,
@@ -107,6 +108,7 @@ impl Transport {
             mailboxes,
             clock,
             from_brokers: Arc::default(),
+            client_sockets: Arc::default(),
             removed: watch::Sender::new(None),
             stranger: Mutex::default(),
             unknown_member: Mutex::default(),
@@ -121,6 +123,11 @@ impl Transport {
     /// The connections over which other brokers forward requests.
     pub fn forwarding(&self) -> Arc<FromBrokers> {
         Arc::clone(&self.from_brokers)
+    }
+
+    /// Those connections, and the sockets of all listeners for clients.
+    pub fn client_sockets(&self) -> &Arc<ClientSockets> {
+        &self.client_sockets
     }
 
     /// Sets the members of the cluster; to be called by one thread at a time. If addresses have changed, every shard learns

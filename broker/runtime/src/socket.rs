@@ -1,5 +1,6 @@
 //! A TCP socket below TLS. It can move to another runtime, and notices when the other side takes no bytes.
 
+mod tracking;
 mod zero_copy;
 
 use std::io::{self, IoSlice};
@@ -12,6 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+pub use self::tracking::ClientSockets;
+pub(crate) use self::tracking::{Role, Tracked};
 use super::background::is_replay_thread;
 use super::meters::ShardMeter;
 use crate::limits::SEND_STEP_BYTES;
@@ -20,7 +23,7 @@ use crate::limits::SEND_STEP_BYTES;
 #[derive(Debug)]
 pub(super) struct Socket {
     /// `None` on its way to another runtime.
-    tcp: Option<TcpStream>,
+    tcp: Option<Tracked<TcpStream>>,
     /// Counts the connection if it stalls; `None` if it may stall for any time.
     meter: Option<Arc<ShardMeter>>,
     /// Set while the socket accepts no bytes: when that has lasted too long.
@@ -31,7 +34,12 @@ pub(super) struct Socket {
 
 impl Socket {
     pub(super) fn new(tcp: TcpStream) -> Socket {
-        Socket { tcp: Some(tcp), meter: None, stalled: None, step_bytes: 0 }
+        Socket { tcp: Some(Tracked::new(tcp)), meter: None, stalled: None, step_bytes: 0 }
+    }
+
+    /// Marks it as a client's connection. That fails while clients are rejected.
+    pub(super) fn track(&mut self, sockets: &Arc<ClientSockets>) -> io::Result<()> {
+        self.tcp.as_mut().ok_or(io::ErrorKind::NotConnected)?.track(sockets, Role::Connection)
     }
 
     /// From now on a write fails when the socket has taken nothing for `stall_timeout_ms`.
@@ -40,22 +48,28 @@ impl Socket {
     }
 
     /// Takes the connection out of this value, and out of its runtime.
-    pub(super) fn detach(&mut self) -> io::Result<std::net::TcpStream> {
-        self.tcp.take().ok_or(io::ErrorKind::NotConnected)?.into_std()
+    pub(super) fn detach(&mut self) -> io::Result<Tracked<std::net::TcpStream>> {
+        self.tcp.take().ok_or(io::ErrorKind::NotConnected)?.convert(TcpStream::into_std)
+    }
+
+    /// Puts a detached connection back, in the current runtime.
+    pub(super) fn attach(&mut self, tcp: Tracked<std::net::TcpStream>) -> io::Result<()> {
+        self.tcp = Some(tcp.convert(TcpStream::from_std)?);
+        Ok(())
     }
 
     /// Registers the connection with the current runtime instead of its previous one.
     pub(super) fn reattach(&mut self) -> io::Result<()> {
-        self.tcp = Some(TcpStream::from_std(self.detach()?)?);
-        Ok(())
+        let tcp = self.detach()?;
+        self.attach(tcp)
     }
 
     pub(super) fn tcp(&self) -> io::Result<&TcpStream> {
-        Ok(self.tcp.as_ref().ok_or(io::ErrorKind::NotConnected)?)
+        Ok(self.tcp.as_ref().ok_or(io::ErrorKind::NotConnected)?.get())
     }
 
     fn pinned(&mut self) -> io::Result<Pin<&mut TcpStream>> {
-        Ok(Pin::new(self.tcp.as_mut().ok_or(io::ErrorKind::NotConnected)?))
+        Ok(Pin::new(self.tcp.as_mut().ok_or(io::ErrorKind::NotConnected)?.get_mut()))
     }
 
     /// Lets the shard look at its other sockets after each [`SEND_STEP_BYTES`] for a client that reads as fast as it can send.

@@ -139,8 +139,8 @@ impl Tls {
     }
 
     /// A connection with another broker that stays plaintext.
-    pub(super) fn plaintext_peer(&self, tcp: TcpStream) -> Stream {
-        Stream::plain(tcp, Some(Arc::clone(&self.plaintext_peers)))
+    pub(super) fn plaintext_peer(&self, socket: Socket) -> Stream {
+        Stream::plain(socket, Some(Arc::clone(&self.plaintext_peers)))
     }
 
     /// Makes the handshake with a peer listener; `None` if that closes the connection, as one without a key does. The caller
@@ -225,19 +225,23 @@ impl Acceptor {
     /// # Errors
     /// The connection or its handshake fails.
     pub async fn accept(&self, tcp: TcpStream) -> io::Result<Stream> {
+        self.accept_socket(Socket::new(tcp)).await
+    }
+
+    pub(super) async fn accept_socket(&self, socket: Socket) -> io::Result<Stream> {
         let mut first = [0];
         match self.tls.generation() {
             // In a box, so that a connection that has sent nothing does not take the memory of a handshake.
-            Some(current) if tcp.peek(&mut first).await? > 0 && first == [FIRST_BYTE] => {
-                Box::pin(self.handshake(tcp, current)).await.map_err(explained)
+            Some(current) if socket.tcp()?.peek(&mut first).await? > 0 && first == [FIRST_BYTE] => {
+                Box::pin(self.handshake(socket, current)).await.map_err(explained)
             }
-            _ if self.port == Port::Peer => Ok(self.tls.plaintext_peer(tcp)),
-            _ => Ok(Stream::plain(tcp, None)),
+            _ if self.port == Port::Peer => Ok(self.tls.plaintext_peer(socket)),
+            _ => Ok(Stream::plain(socket, None)),
         }
     }
 
-    async fn handshake(&self, tcp: TcpStream, current: Arc<Generation>) -> io::Result<Stream> {
-        let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), Socket::new(tcp)).await?;
+    async fn handshake(&self, socket: Socket, current: Arc<Generation>) -> io::Result<Stream> {
+        let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
         let answered = self.in_turn(|| hello.into_stream(current.listener(self.port))).await;
         Ok(self.tls.established(answered.await?.into(), current))
     }

@@ -15,7 +15,7 @@ use crate::api::{self, RequestContext};
 use crate::config::Config;
 use crate::limits::{CONNECTIONS_PER_SHARD_MAX, STOP_GRACE_MS, WAITS_QUIETLY_MS};
 use crate::log::Fatal;
-use crate::runtime::accepting::{ClientListener, FromBrokers};
+use crate::runtime::accepting::{ClientListener, ClientSockets, FromBrokers};
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::meters::ShardMeter;
 use crate::runtime::peers::Transport;
@@ -119,6 +119,7 @@ impl Ports {
             max,
             tls: Arc::clone(transport.directory().tls()),
             from_brokers: transport.forwarding(),
+            tracked: Arc::clone(transport.client_sockets()),
         };
         let mut shards: Vec<Listeners> = self.0[0].sockets.iter().map(of_shard).collect();
         for Port { listener, endpoint, sockets, .. } in self.0 {
@@ -160,7 +161,15 @@ fn client_listener(
     max: usize,
 ) -> ClientListener {
     let acceptor = Acceptor::new(tls, protocol.tls);
-    ClientListener { socket, max, greeting: protocol.greeting, acceptor, meter, brokers: None }
+    ClientListener {
+        socket,
+        max,
+        greeting: protocol.greeting,
+        acceptor,
+        meter,
+        brokers: None,
+        sockets: Arc::default(),
+    }
 }
 
 /// The sockets of one shard, each with its listener and the position of its endpoint.
@@ -169,6 +178,7 @@ pub(super) struct Listeners {
     max: usize,
     tls: Arc<Tls>,
     from_brokers: Arc<FromBrokers>,
+    tracked: Arc<ClientSockets>,
 }
 
 impl Listeners {
@@ -184,8 +194,12 @@ impl Listeners {
             }
             let protocol = listener.protocol();
             let clients = client_listener(socket, protocol, &self.tls, Arc::clone(context.meter()), self.max);
-            let accepted =
-                ClientListener { brokers: from_brokers.take(), ..clients }.accept(Arc::clone(life));
+            let accepted = ClientListener {
+                brokers: from_brokers.take(),
+                sockets: Arc::clone(&self.tracked),
+                ..clients
+            }
+            .accept(Arc::clone(life));
             let serving = accepted.map(|connections| listener.serve(endpoint, context.clone(), connections));
             servers.spawn(async move {
                 async { serving?.await }

@@ -1,4 +1,4 @@
-//! Starts and joins the broker's threads: one for each shard, the disk thread and the cleaner.
+//! Starts and joins the broker's threads: one for each shard, the disk thread, the cleaner and the watchdog.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::listeners::Listeners;
 use super::recovery;
-use super::{Broker, ServeError};
+use super::{Broker, ServeError, watchdog_thread};
 use crate::api::{self, RequestContext};
 use crate::ids::ShardId;
 use crate::limits::{self, GROUP_PARTITIONS, RESTING_FROM_REPLICAS, SNAPSHOT_ENTRIES};
@@ -114,14 +114,14 @@ impl Shards {
             });
             let (context, life) = (contexts[number as usize].clone(), Arc::clone(&broker.life));
             let thread = ShardThread { id, machine, listeners, own, context, life };
-            shards = shards.with(thread)?;
+            shards = shards.with(thread.start())?;
         }
-        Ok(shards)
+        shards.with(watchdog_thread::start(broker))
     }
 
-    /// Starts one more thread. If that fails, the others are stopped.
-    fn with(mut self, thread: ShardThread) -> Result<Shards, ServeError> {
-        match thread.start() {
+    /// Adds a thread. If it has failed to start, the others are stopped.
+    fn with(mut self, started: io::Result<JoinHandle<()>>) -> Result<Shards, ServeError> {
+        match started {
             Ok(thread) => self.threads.push(thread),
             Err(error) => {
                 self.life.stop();

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::socket;
 use crate::limits::{PEER_CONNECT_MS, PEER_HELLO_MS};
+use crate::socket::Socket;
 use crate::tls::{Carries, Mode, Stream, Tls};
 
 /// Connects for a hello to the peer listener at `address`.
@@ -43,7 +44,7 @@ async fn dial(tls: &Tls, carries: Carries, encrypted: &str, plaintext: &str) -> 
              copy cluster.key to it",
         ));
     }
-    Ok(tls.plaintext_peer(connect(plaintext).await?))
+    Ok(tls.plaintext_peer(Socket::new(connect(plaintext).await?)))
 }
 
 async fn connect(address: &str) -> io::Result<TcpStream> {

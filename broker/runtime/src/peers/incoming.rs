@@ -225,7 +225,7 @@ impl Handshakes {
             return Err(io::Error::other("the broker is not a member of the cluster"));
         }
         let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX).map_err(io::Error::other)?;
-        self.transport.from_brokers.push(stream, from, permit)
+        self.transport.from_brokers.push(stream, from, permit, self.transport.client_sockets())
     }
 
     /// Passes a connection to the thread that reads it.

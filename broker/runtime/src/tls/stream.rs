@@ -9,13 +9,12 @@ use caudal_proto::authority::{AuthorityHash, Role};
 use caudal_proto::tls::{ALPN_H2, explained};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use uuid::Uuid;
 
 use super::Proof;
 use crate::connections::Closer;
-use crate::socket::Socket;
+use crate::socket::{Socket, Tracked};
 
 /// A connection after its handshake. TLS keeps written bytes back while the socket is full, so writers must flush.
 #[derive(Debug)]
@@ -41,19 +40,19 @@ struct Encrypted {
 
 /// A connection on its way to another runtime.
 #[derive(Debug)]
-pub struct Detached(Stream, std::net::TcpStream);
+pub struct Detached(Stream, Tracked<std::net::TcpStream>);
 
 impl Detached {
     /// Puts the connection into the current runtime.
     pub(crate) fn attach(mut self) -> io::Result<Stream> {
-        *self.0.socket_mut() = Socket::new(TcpStream::from_std(self.1)?);
+        self.0.socket_mut().attach(self.1)?;
         Ok(self.0)
     }
 }
 
 impl Stream {
-    pub(super) fn plain(tcp: TcpStream, counted: Option<Arc<()>>) -> Stream {
-        Stream(Kind::Plain { socket: Socket::new(tcp), _counted: counted })
+    pub(super) fn plain(socket: Socket, counted: Option<Arc<()>>) -> Stream {
+        Stream(Kind::Plain { socket, _counted: counted })
     }
 
     pub(super) fn encrypted(io: TlsStream<Socket>, proof: Proof, withdrawn: Arc<Closer>) -> Stream {
