@@ -66,9 +66,6 @@ pub const FAST_TICKS: usize = 4;
 /// Ticks without a majority after which a leader tells another voter to stand for election, and after as many the next one.
 pub const CUT_OFF_TICKS: u64 = 4;
 
-/// A replica that is to become a voter counts as caught up when it lacks at most this many entries.
-pub const CAUGHT_UP_ENTRIES: u64 = 64;
-
 /// Ticks that a leader leads before it hands over to the preferred leader.
 pub const BALANCE_TICKS: u64 = 300;
 
@@ -208,6 +205,13 @@ pub const DEFECTS_SHOWN: usize = 3;
 
 /// The smallest segment that is sealed for `local.retention.bytes` or a nearly full disk: sealing costs several syncs.
 pub const EVICTED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
+
+/// What a leader keeps beyond local retention for a follower, besides the segment that the follower is copying. It is ten
+/// seconds of writes at 100 MiB/s, which is longer than a follower takes to start a new log.
+pub const EVICTION_HOLD_BYTES_MAX: u64 = 1 << 30;
+
+/// For how long it keeps them for a silent follower. A replica does not respond while it starts a new log.
+pub const EVICTION_HOLD_SILENCE_MS: u64 = 10_000;
 
 /// A sole replica with at most this many uncommitted bytes writes once per round. Larger writes overlap with the running sync.
 pub const DEFERRED_WRITE_BYTES_MAX: u64 = 64 * 1024;

@@ -8,7 +8,7 @@
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs`, `delays.rs` |
 //! | `cleaning.rs`: compaction | `clean_targets.rs` |
-//! | `tiering.rs`: tiered storage | `tier_schedule.rs`, `remote_checks.rs` |
+//! | `tiering.rs`: tiered storage | `tier_schedule.rs`, `remote_checks.rs`, `eviction_hold.rs` |
 //! | `transactions.rs`: joins and markers | |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
@@ -16,6 +16,7 @@
 mod clean_targets;
 mod cleaning;
 mod delays;
+mod eviction_hold;
 mod expiry;
 mod first_batches;
 mod full_disks;

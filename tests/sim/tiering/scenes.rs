@@ -1,5 +1,6 @@
 //! Scenes for the rules of `docs/internals/tiered-storage.md`, and for the topic settings.
 
+mod moves;
 mod recovery;
 mod repairs;
 mod retention;

@@ -11,9 +11,7 @@ use caudal_proto::peer;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{Change, Follower, Replica};
 use crate::event::Effect;
-use crate::limits::{
-    BALANCE_TICKS, CAUGHT_UP_ENTRIES, CUT_OFF_TICKS, SECOND_TICKS, STATUS_TICKS, STUCK_SECONDS,
-};
+use crate::limits::{BALANCE_TICKS, CUT_OFF_TICKS, SECOND_TICKS, STATUS_TICKS, STUCK_SECONDS};
 use crate::placement::ReplicaPlacement;
 use crate::shard_state::ShardState;
 
@@ -391,15 +389,14 @@ impl LeaderView<'_> {
             return Some(Change { removed: vec![ReplicaId(*stray)], ..Change::default() });
         }
         let waiting: Vec<ReplicaId> = wanted.iter().copied().filter(|replica| !votes(replica)).collect();
-        let (last, commit) = (replica.last_index(), self.live.leadership.commit_before);
+        let commit = self.live.leadership.commit_before;
         // A replica that lacks entries from a second ago may wait for entries that are damaged here: with it as a voter nothing
-        // could be committed.
+        // could be committed. The number of missing entries does not matter: on a busy partition, each sync leaves many.
         let caught_up = |follower: &Follower| {
             let in_step = follower.active && follower.matched >= commit && follower.matched > Index(0);
             // Raft counts a follower as active for a while after its broker has died. As a voter it could cost the quorum.
             in_step
                 && !self.shard.down.contains(&self.node_of(follower.replica))
-                && follower.matched.0 + CAUGHT_UP_ENTRIES >= last.0
                 && self.live.is_complete(follower.replica)
         };
         let is_new = self.live.leadership.is_new(self.shard.ticks);

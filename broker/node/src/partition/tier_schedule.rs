@@ -4,6 +4,7 @@ use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_log::{Epoch, Head, TierProgress, UploadStatus};
 use caudal_broker_state::TopicConfig;
 
+use super::eviction_hold::EvictionHold;
 use crate::event::Now;
 use crate::limits::{
     FIRST_SWEEP_INTERVALS, REMOTE_RETENTION_MS, SWEEP_INTERVALS, TIER_RETRY_MS, TIER_RETRY_MS_MAX,
@@ -40,6 +41,7 @@ impl Situation<'_> {
 #[derive(Default)]
 pub(super) struct TierSchedule {
     pub(super) leadership: (u64, Term),
+    pub(super) eviction_hold: EvictionHold,
     interval_ms: u64,
     pending_since: Option<u64>,
     /// [`Situation::open_transaction`] while the topic uploads. Later records wait for its end.

@@ -40,7 +40,10 @@ impl Partition {
                     self.job_done(now, &job, Ok(done), disk, shard);
                 }
                 self.trim_if_disabled(now, progress.local_start, disk, shard);
-                let order = self.tier_order(now, &progress, (conditions, is_busy), shard);
+                let mut order = self.tier_order(now, &progress, (conditions, is_busy), shard);
+                if !conditions.is_disk_nearly_full {
+                    self.keep_files_for_followers(now, &progress, &mut order, shard);
+                }
                 shard.outputs.push_back(Output::Tier(self.id, Box::new(TierOutput::Order(Box::new(order)))));
             }
             TierEvent::Done(job @ TierJob { work: TierWork::Check { .. }, .. }, result) => {
@@ -157,6 +160,28 @@ impl Partition {
             checks.report(conditions.checks_before_delete, &mut order.status);
         }
         order
+    }
+
+    /// Limits a leader's eviction to the files that its followers have copied.
+    fn keep_files_for_followers(
+        &mut self,
+        now: Now,
+        progress: &TierProgress,
+        order: &mut TierOrder,
+        shard: &ShardState,
+    ) {
+        let Partition { state: ReplicaState::OpenReplica(live), placement, .. } = self else { return };
+        let mut followers = live.followers();
+        followers.retain(|follower| {
+            let is_up = placement.nodes.get(&follower.replica).is_some_and(|node| !shard.down.contains(node));
+            is_up && !live.full_disks.is_full(follower.replica)
+        });
+        let Some(schedule) = &mut live.tier_schedule else { return };
+        schedule.eviction_hold.observe(now.mono_ms, &followers);
+        if let Some((wanted, applied)) = order.evict {
+            let allowed = schedule.eviction_hold.limit(&progress.files, wanted);
+            order.evict = (allowed > first_on_disk(progress)).then_some((allowed, applied));
+        }
     }
 
     /// A check says something about the bucket, so its result outlasts elections.
