@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use caudal_harness::{Cluster, Fixture, Process, Signal, wait};
 use caudal_tests::load::{PARTITIONS, TOPIC, judge, more_acked, scan, writers};
+use caudal_tests::sdk;
 use serde_json::Value;
 
 const REBALANCE: &str = "cluster rebalance --yes";
@@ -165,4 +166,26 @@ fn a_rebalance_overrides_pins_unless_told_to_keep_them_and_adds_none() {
     cluster.ok(REBALANCE);
     leaders_are([1, 1, 1]);
     assert_eq!(pinned(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_finishes_although_its_partition_is_written_faster_than_its_rate() {
+    const RATE_KIB: u64 = 256;
+    let cluster = Fixture::new().setting("cluster.move_bytes_per_second=1MiB").cluster(3);
+    cluster.create_topic("busy -p 1 -r 1 -c max.message.bytes=65536");
+    // Each write, of which there are several in a second, takes one second to copy at the rate of the move.
+    let records: String = (0..RATE_KIB).map(|number| format!("{number:01023}\n")).collect();
+    let mut written = records.repeat(4);
+    cluster.input(&written).ok("produce busy");
+    let leader = || cluster.json("cluster partitions busy")["partitions"][0]["leader_node"].take();
+    let target = if leader() == 1 { 2 } else { 1 };
+
+    let admin = sdk::connect(&cluster).await.admin();
+    admin.move_partition_at_rate("busy", 0, &[target], RATE_KIB * 1024).await.unwrap();
+    wait::until("the new replica leads", || {
+        cluster.input(&records).ok("produce busy");
+        written.push_str(&records);
+        wait::equal(leader(), target)
+    });
+    assert!(cluster.ok("consume busy -e") == written, "the new replica has every record");
 }

@@ -3,7 +3,9 @@
 //! * Memory: entries count until they have been sent to the other broker.
 //! * Bytes a second, for replicas that do not vote yet: their reads run one at a time. A voter has no such limit: if more is
 //!   written than it allows, the voter would lag for ever, and the next broker that fails would stop the partition.
-//!   A move can have a limit of its own as well, and Kafka's throttles.
+//!   A move can have a limit of its own as well, and Kafka's throttles. These rates limit only the backlog: `write_credit.rs`.
+
+mod write_credit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use super::readers::{NotRead, Readers};
 use super::shard::{LogRead, ShardInput};
 use super::views::Views;
 use crate::limits::{CATCH_UP_READS_AT_ONCE, MOVE_RATE_CHECK_MS};
+pub(crate) use write_credit::WriteCredit;
 
 /// Shared by the shards of a broker.
 pub struct CatchUpReader {
@@ -46,6 +49,14 @@ struct Rates {
     shared: Option<u64>,
 }
 
+/// Permission for one read, with the limits that are to be charged for it.
+struct Turn<'a> {
+    /// When the move's own limit allowed the read.
+    began_ms: u64,
+    shared: Option<MutexGuard<'a, RateLimit>>,
+    total: MutexGuard<'a, RateLimit>,
+}
+
 impl CatchUpReader {
     /// Nothing is read yet.
     pub fn new(readers: Readers, clock: Clock, bytes_per_second: u64) -> CatchUpReader {
@@ -66,10 +77,17 @@ impl CatchUpReader {
             return Ok(self.read(read).await?.0);
         }
         let partition = read.partition;
-        let (rates, (began_ms, shared)) = loop {
+        let credit = Arc::clone(&read.write_credit);
+        let has_credit = || credit.covers_read(self.clock.now().mono_ms);
+        let (rates, Turn { began_ms, shared, mut total }) = loop {
+            if has_credit() {
+                let (input, bytes) = self.read(read).await?;
+                credit.spend(bytes, new_replicas(partition, views));
+                return Ok(input);
+            }
             let rates = self.rates(partition, views);
             let changed = async {
-                while self.rates(partition, views) == rates {
+                while self.rates(partition, views) == rates && !has_credit() {
                     sleep(Duration::from_millis(MOVE_RATE_CHECK_MS)).await;
                 }
             };
@@ -79,11 +97,8 @@ impl CatchUpReader {
             }
         };
         read.move_rate = rates.own.into_iter().chain(rates.shared).min();
-        let mut rate = self.rate.lock().await;
-        let wait = rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second);
-        sleep(Duration::from_millis(wait)).await;
         let (input, bytes) = self.read(read).await?;
-        rate.bytes += bytes;
+        total.bytes += bytes;
         if let Some(mut shared) = shared {
             shared.bytes += bytes;
         }
@@ -104,22 +119,25 @@ impl CatchUpReader {
         Rates { own: own.map(|rate| rate.max(1)), shared: leader.map(|rate| rate.max(1)) }
     }
 
-    /// Returns when the move's own limit allowed the read, and the shared limit that is to be charged for it.
-    async fn wait_for_turn(
-        &self,
-        partition: PartitionId,
-        rates: Rates,
-    ) -> (u64, Option<MutexGuard<'_, RateLimit>>) {
+    async fn wait_for_turn(&self, partition: PartitionId, rates: Rates) -> Turn<'_> {
         let mut due_ms = self.clock.now().mono_ms;
         if let Some(own) = rates.own {
             let wait = self.moves.lock().await.wait_ms((partition, own), due_ms);
             sleep(Duration::from_millis(wait)).await;
             due_ms += wait;
         }
-        let Some(rate) = rates.shared else { return (due_ms, None) };
-        let mut shared = self.leader_rate.lock().await;
-        sleep(Duration::from_millis(shared.wait_ms(self.clock.now().mono_ms, rate))).await;
-        (due_ms, Some(shared))
+        let shared = match rates.shared {
+            Some(rate) => Some(self.wait_for_limit(&self.leader_rate, rate).await),
+            None => None,
+        };
+        let total = self.wait_for_limit(&self.rate, self.bytes_per_second).await;
+        Turn { began_ms: due_ms, shared, total }
+    }
+
+    async fn wait_for_limit<'a>(&self, limit: &'a Mutex<RateLimit>, rate: u64) -> MutexGuard<'a, RateLimit> {
+        let mut limit = limit.lock().await;
+        sleep(Duration::from_millis(limit.wait_ms(self.clock.now().mono_ms, rate))).await;
+        limit
     }
 
     async fn read(&self, read: LogRead) -> Result<(ShardInput, u64), NotRead> {
@@ -136,6 +154,13 @@ impl CatchUpReader {
         };
         Ok((input, bytes))
     }
+}
+
+/// How many replicas the partition's move creates.
+fn new_replicas(partition: PartitionId, views: &Views) -> usize {
+    let catalog = views.catalog();
+    let Some(placement) = catalog.placement_of(partition) else { return 0 };
+    placement.wanted().iter().filter(|replica| !placement.replicas.contains(replica)).count()
 }
 
 /// Limits reads to some bytes a second: it counts the bytes above the allowed rate.

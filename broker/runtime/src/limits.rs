@@ -81,6 +81,9 @@ pub const MOVE_READS_PER_SECOND: u64 = 20;
 /// How soon a waiting read notices that the rate of its move has changed. At a low rate, it could wait for hours.
 pub const MOVE_RATE_CHECK_MS: u64 = 500;
 
+/// After this long without a read for a new replica, a partition's writes count as backlog, to which the move's rate applies.
+pub const WRITE_CREDIT_MS: u64 = 10_000;
+
 /// The lowest value of `cluster.move_bytes_per_second`.
 pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 

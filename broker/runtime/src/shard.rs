@@ -44,6 +44,7 @@ use caudal_broker_state::TopicConfig;
 
 use self::records::{LogState, Records};
 use self::room::Logs;
+use crate::catch_up::WriteCredit;
 use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
 pub use adoption::Adoption;
@@ -179,6 +180,7 @@ struct OpenLog {
     sync_to: Index,
     stage: paced::Stage,
     tail: UncommittedTail,
+    write_credit: Arc<WriteCredit>,
     /// Raft configurations that are not durable yet, with the rounds that write them.
     confs: VecDeque<(u64, Index)>,
     /// The last written entry that the state machine knows.

@@ -252,8 +252,8 @@ impl Admin {
         .await
     }
 
-    /// As [`Admin::move_partition`], but the new replicas are sent at most `bytes_per_second` (4,096 or more). The move cannot
-    /// finish while the partition is written faster than that. A broker before release 0.3.0 ignores the limit. This move
+    /// As [`Admin::move_partition`], but the new replicas are sent at most `bytes_per_second` (4,096 or more). Records that are
+    /// written during the move do not count against the limit. A broker before release 0.3.0 ignores the limit. This move
     /// does not pin the partition.
     ///
     /// # Errors

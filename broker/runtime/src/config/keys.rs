@@ -318,8 +318,8 @@ const KEYS: &[Key] = &[
         default: Some("104857600"),
         example: "",
         doc: "The maximum total rate, in bytes per second, at which this broker sends data to new replicas \
-              when partitions move or a broker is replaced. A partition that is written faster than this \
-              cannot finish moving. Existing replicas that are catching up are not throttled.",
+              when partitions move or a broker is replaced. Records that are written during a move do not \
+              count against it. Existing replicas that are catching up are not throttled.",
         set: |config, text| match parse_size(text) {
             Ok(bytes) if bytes >= MOVE_BYTES_PER_SECOND_MIN => {
                 config.move_bytes_per_second = bytes;

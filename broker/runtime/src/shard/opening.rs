@@ -220,6 +220,7 @@ impl Shard {
             sync_to,
             stage,
             tail,
+            write_credit: Arc::default(),
             confs,
             written,
             sequence,

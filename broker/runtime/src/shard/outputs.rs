@@ -137,6 +137,7 @@ impl Shard {
                 reader,
                 work,
                 move_rate: None,
+                write_credit: Arc::clone(&open.write_credit),
             })));
         }
     }
@@ -165,6 +166,7 @@ impl Shard {
             }
         }
         open.log.append(entries)?;
+        open.write_credit.earn(entries.iter().map(|entry| entry.payload.len() as u64).sum());
         let last = entries.last().map_or(Index(0), |entry| entry.index);
         open.unsynced.push_back(Unsynced { incarnation, ready, last, meta_round: open.meta_round });
         if open.meta_round > self.rounds || open.has_unwritten() {

@@ -1,6 +1,7 @@
 //! Work on a log's files outside the shard's thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{CleanError, Entry, Reader, Rebuild, Stretch};
@@ -11,6 +12,7 @@ use caudal_proto::peer;
 use super::clean_fetches::{Store, read_range};
 use super::repairs::RepairStep;
 use super::{CleanStep, ShardInput};
+use crate::catch_up::WriteCredit;
 use crate::limits::{CATCH_UP_BYTES, MOVE_READS_PER_SECOND, PEER_MESSAGE_BYTES_MAX};
 
 /// Work on the files of one log. [`LogRead::run`] does it, and the shard gets the result.
@@ -24,6 +26,7 @@ pub struct LogRead {
     pub(super) work: Work,
     /// The rate limit of the partition's current move, in bytes per second. It applies only to reads that can wait.
     pub move_rate: Option<u64>,
+    pub(crate) write_credit: Arc<WriteCredit>,
 }
 
 /// The kind of work.
@@ -59,7 +62,7 @@ impl LogRead {
 
     /// Does the work. Returns as many entries as fit into a message, or none if the files cannot be read.
     pub fn run(self) -> ShardInput {
-        let LogRead { partition, from, to, reader, work, move_rate } = self;
+        let LogRead { partition, from, to, reader, work, move_rate, .. } = self;
         match work {
             Work::CatchUp { incarnation, can_wait } => {
                 let share =

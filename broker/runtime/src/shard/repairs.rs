@@ -10,6 +10,7 @@
 //! If no replica can have the entries any more, and new replicas would wait for them for ever, placeholders take their place.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_log::{Built, Entry, Job, JobDone, Log, OffsetRange, Progress, Rebuild, Stretch};
@@ -162,6 +163,7 @@ impl Shard {
                 reader,
                 work,
                 move_rate: None,
+                write_credit: Arc::clone(&open.write_credit),
             })));
         }
     }
