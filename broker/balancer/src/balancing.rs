@@ -121,7 +121,7 @@ impl Balancing {
     /// Returns whether a move is running that is not for balance.
     fn note_moves(&mut self, pass: &mut Pass, context: &Context<'_>) -> bool {
         let (catalog, now_ms, mut has_others) = (pass.catalog.clone(), context.now_ms, false);
-        let running = pass.status.moves.iter().filter(|it| it.blocked.is_none());
+        let running = pass.status.moves.iter().filter(|it| it.is_copying());
         for id in running.map(|it| it.partition).collect::<Vec<_>>() {
             let Some(placement) = catalog.placement_of(id) else { continue };
             if placement.reason == MoveReason::Manual {
@@ -250,7 +250,7 @@ impl Balancing {
             *busy_ms = context.now_ms.max(*busy_ms) + bytes.min(BURST_BYTES) * 1000 / total;
         }
         self.cooldowns.insert(*id, context.now_ms + COOLDOWN_MS);
-        let rate = (!receivers.is_empty()).then(|| rate_of(&catalog, context.observations, *id, placement).0);
+        let rate = (!receivers.is_empty()).then(|| rate_of(&catalog, context.observations, *id, placement));
         pass.set_target(*id, to, change.reason, rate);
         false
     }
@@ -264,29 +264,27 @@ fn full_brokers(pass: &Pass) -> BTreeSet<NodeId> {
     full.map(|it| it.member.id).collect()
 }
 
-/// The rate of a move, and the part of it that its slots give. The rest keeps up with the producers.
+/// The rate that a move's slots give it. Its leader sends new writes in addition.
 fn rate_of(
     catalog: &Catalog,
     observations: &Observations,
     id: PartitionId,
     placement: &PartitionPlacement,
-) -> (u64, u64) {
-    let (size, total) =
-        (observations.size(id, placement).unwrap_or_default(), catalog.balancer().bytes_per_second);
-    let share = (total / SLOTS * slots_for(Some(size.bytes), total)).max(MOVE_RATE_MIN);
-    let receivers = placement.wanted().iter().filter(|it| !placement.replicas.contains(it)).count();
-    (share + size.growth * receivers.max(1) as u64, share)
+) -> u64 {
+    let bytes = observations.size(id, placement).unwrap_or_default().bytes;
+    let total = catalog.balancer().bytes_per_second;
+    (total / SLOTS * slots_for(Some(bytes), total)).max(MOVE_RATE_MIN)
 }
 
-/// Follows changes of the setting and of the write rate.
+/// Follows changes of the setting and of the partition's size.
 fn adjust_rate(
     pass: &mut Pass,
     observations: &Observations,
     id: PartitionId,
     placement: &PartitionPlacement,
 ) {
-    let (rate, share) = rate_of(&pass.catalog, observations, id, placement);
-    let is_off = |current: u64| current + share / 4 < rate || current > rate + rate / 4;
+    let rate = rate_of(&pass.catalog, observations, id, placement);
+    let is_off = |current: u64| current.abs_diff(rate) > rate / 4;
     if placement.move_rate.is_some_and(is_off) && observations.size(id, placement).is_some() {
         pass.set_target(
             id,

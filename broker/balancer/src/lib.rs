@@ -6,6 +6,7 @@
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+mod backlog;
 mod balancing;
 mod brokers;
 pub mod limits;

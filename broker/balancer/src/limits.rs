@@ -39,6 +39,9 @@ pub const COPY_SECONDS: u64 = 2;
 /// What a leader sends at once, whatever the rate of the move.
 pub const BURST_BYTES: u64 = 2 << 20;
 
+/// A new replica that grows this much faster than its partition is catching up. A smaller difference may be noise.
+pub const GAIN_PERCENT: u64 = 5;
+
 /// A disk above this percentage is relieved,
 pub const DISK_HIGH_PERCENT: u64 = 80;
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_state::{Catalog, PartitionPlacement};
 
+use crate::backlog::Backlog;
 use crate::limits::{DISK_RESERVE_BYTES, DISK_RESERVE_PERCENT, RETURNED_MS, STABLE_MS};
 
 /// The state of the Raft groups.
@@ -87,6 +88,8 @@ struct Observed {
     reported_ms: Option<u64>,
     disk: Option<Disk>,
     sizes: BTreeMap<PartitionId, Size>,
+    /// For the replicas that it is copying.
+    backlogs: BTreeMap<PartitionId, Backlog>,
 }
 
 #[derive(Default)]
@@ -112,6 +115,10 @@ impl Observations {
                 (broker.changed_ms, has_changed) = (now_ms, true);
             }
             (broker.is_up, broker.is_replaced) = (is_up, is_replaced);
+            broker.backlogs.retain(|id, _| {
+                let target = catalog.placement_of(*id).and_then(|it| it.moving.as_deref());
+                is_up && target.is_some_and(|target| target.iter().any(|(node, _)| *node == member.id))
+            });
             if !is_up {
                 broker.failed_ms.get_or_insert(now_ms);
             } else if now_ms - broker.changed_ms >= STABLE_MS {
@@ -144,6 +151,21 @@ impl Observations {
             *last = (progress, now_ms);
         }
         now_ms - last.1
+    }
+
+    /// Returns whether the new replica on a broker has failed to gain on the producers for `period_ms`.
+    pub(crate) fn note_backlog(
+        &mut self,
+        node: NodeId,
+        id: PartitionId,
+        source: Size,
+        period_ms: u64,
+        now_ms: u64,
+    ) -> bool {
+        let Some(broker) = self.brokers.get_mut(&node) else { return false };
+        let target = broker.sizes.get(&id).copied().unwrap_or_default();
+        let backlog = broker.backlogs.entry(id).or_insert_with(|| Backlog::new(u64::MAX, now_ms));
+        backlog.observe(source, target, period_ms, now_ms)
     }
 
     /// Gives every broker that is down its full time again.

@@ -114,7 +114,8 @@ impl Pass {
         }
     }
 
-    /// A move that is blocked holds no slots, so that it cannot block others.
+    /// A move that is blocked holds no slots, so that it cannot block others. One with a slow target keeps them, because more
+    /// moves would slow that broker further.
     fn survey_move(&mut self, context: &mut Context<'_>, id: PartitionId, placement: &PartitionPlacement) {
         let leader = self.leader(context.cluster, id, placement);
         let size = context.observations.size(id, placement).map(|size| size.bytes);
@@ -149,6 +150,13 @@ impl Pass {
             let reason = if self.catalog.has_balancer() { placement.reason } else { MoveReason::Repair };
             let slots = slots_for(size, self.catalog.balancer().bytes_per_second);
             receivers.iter().for_each(|node| self.brokers.update(*node, |it| it.take_slots(slots, reason)));
+        }
+        if blocked.is_none()
+            && let Some(leader) = leader
+            && let Some(node) = slow_target(context, id, placement, leader, patience_ms)
+        {
+            blocked = Some(Cause::SlowTarget(node));
+            self.wait(Cause::SlowTarget(node), Some(id), None);
         }
         self.status.moves.push(Move {
             partition: id,
@@ -255,4 +263,23 @@ impl Pass {
             ..self.status
         }
     }
+}
+
+/// A broker whose new replica is behind, and is not catching up.
+fn slow_target(
+    context: &mut Context<'_>,
+    id: PartitionId,
+    placement: &PartitionPlacement,
+    leader: Leader<'_>,
+    period_ms: u64,
+) -> Option<NodeId> {
+    let source = context.observations.size(id, placement)?;
+    let mut slow = None;
+    for &(node, replica) in placement.wanted() {
+        let is_copying = !leader.votes(replica) && leader.behind.contains(&replica.0);
+        if is_copying && context.observations.note_backlog(node, id, source, period_ms, context.now_ms) {
+            slow = Some(node);
+        }
+    }
+    slow
 }

@@ -42,6 +42,12 @@ pub struct Move {
     pub blocked: Option<Cause>,
 }
 
+impl Move {
+    pub(crate) fn is_copying(&self) -> bool {
+        matches!(self.blocked, None | Some(Cause::SlowTarget(_)))
+    }
+}
+
 /// Work that cannot be done yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wait {
@@ -69,6 +75,8 @@ pub enum Cause {
     ControlVoters(NodeId),
     /// Moves have made no progress for a minute, although their brokers are up.
     Stalled,
+    /// New replicas on this broker receive records, but have not gained on the producers for a minute.
+    SlowTarget(NodeId),
     /// This broker is down, and the mode is `manual`.
     ManualMode(NodeId),
     Paused,

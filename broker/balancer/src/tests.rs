@@ -2,6 +2,7 @@
 
 mod balancing;
 mod repair;
+mod slow_targets;
 
 use std::collections::BTreeMap;
 
@@ -28,6 +29,8 @@ struct World {
     bytes: u64,
     other_bytes: BTreeMap<i32, u64>,
     is_copying: bool,
+    /// If set, the size of each new replica, which is behind.
+    copied_bytes: Option<u64>,
     finished: usize,
 }
 
@@ -137,7 +140,10 @@ impl World {
     fn observe(&mut self) {
         self.reconciler.note_brokers(&self.catalog, &self.down, self.now_ms);
         for (id, placement) in self.catalog.placements_from(None) {
-            let behind = placement.all().filter(|it| self.down.contains(&it.0)).map(|it| it.1.0).collect();
+            let behind = placement.all().filter(|it| {
+                self.down.contains(&it.0) || (self.copied_bytes.is_some() && !placement.replicas.contains(it))
+            });
+            let behind = behind.map(|it| it.1.0).collect();
             self.groups.0.insert(id, (placement.replicas.iter().map(|it| it.1.0).collect(), behind));
         }
         for node in self.catalog.members().map(|it| it.id).filter(|_| self.now_ms.is_multiple_of(5000)) {
@@ -145,8 +151,13 @@ impl World {
                 .catalog
                 .placements_from(None)
                 .filter(|(_, it)| it.replicas.iter().any(|it| it.0 == node));
-            let replicas: Vec<_> = here.map(|(id, _)| (id, self.bytes)).collect();
+            let mut replicas: Vec<_> = here.map(|(id, _)| (id, self.bytes)).collect();
             let used = replicas.len() as u64 * self.bytes + self.other_bytes.get(&node.0).unwrap_or(&0);
+            for (id, placement) in self.catalog.placements_from(None) {
+                if placement.wanted().iter().any(|it| it.0 == node && !placement.replicas.contains(it)) {
+                    replicas.extend(self.copied_bytes.map(|bytes| (id, bytes)));
+                }
+            }
             self.reconciler.note_usage(
                 node,
                 Usage { disk: Some(Disk { capacity: 100 << 30, used }), replicas },

@@ -13,7 +13,6 @@ use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::{Code, Failure};
 use crate::signals::EndSignals;
-use crate::values::show_size;
 
 /// The shortest pause between two polls. In a large cluster it is [`PAUSE_PER_POLL`] times the duration of a poll.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -218,11 +217,7 @@ impl Execution<'_> {
             Progress::NotStarted if now - running.started < PATIENCE => return self.running.push(running),
             Progress::Moving => {
                 if running.overdue.take_if(|overdue| *overdue <= now).is_some() {
-                    let rate = show_size(self.slots.rate_of(planned));
-                    self.context.note(&format!(
-                        "{name} is moving slowly: if it is written at about {rate}/s or more, cancel the rebalance \
-                         and use a higher --rate; otherwise see caudal cluster health"
-                    ));
+                    self.context.note(&format!("{name} is moving slowly: see caudal cluster move-status"));
                 }
                 return self.running.push(running);
             }

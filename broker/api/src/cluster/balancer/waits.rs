@@ -34,7 +34,7 @@ pub fn classify(wait: &Wait) -> (&'static str, Severity) {
         Cause::ControlVoters(_) => ("control-voters", Severity::Problem),
         Cause::Paused if wait.partitions > 0 => ("repair-paused", Severity::Problem),
         Cause::NoLeader => ("no-quorum", Severity::Warning),
-        Cause::Stalled => ("move-stalled", Severity::Warning),
+        Cause::Stalled | Cause::SlowTarget(_) => ("move-stalled", Severity::Warning),
         Cause::ManualMode(_) => ("repair-disabled", Severity::Warning),
         Cause::DiskFull(_) => ("disk-unrelieved", Severity::Warning),
         Cause::NoSpace(_) => ("no-space", Severity::Notice),
@@ -57,6 +57,7 @@ pub(super) fn condition(cause: Cause) -> String {
             format!("node {node} cannot leave while it votes in the control partition")
         }
         Cause::Stalled => "copying has made no progress for a minute".to_owned(),
+        Cause::SlowTarget(node) => format!("node {node} copies too slowly to catch up with the producers"),
         Cause::ManualMode(node) => {
             format!("node {node} is down, and manual mode does not recreate its replicas")
         }
@@ -115,6 +116,10 @@ fn remedy(catalog: &Catalog, status: &Status, wait: &Wait) -> String {
         Cause::ControlVoters(_) => voter_remedy(catalog, status),
         Cause::Stalled => {
             "check the disks and the network of the brokers in `caudal cluster move-status`".to_owned()
+        }
+        Cause::SlowTarget(_) => {
+            "check its disk and network, reduce the writes, or choose another broker with `caudal cluster move`"
+                .to_owned()
         }
         Cause::ManualMode(node) => format!("if it will not return, run `caudal cluster remove {node}`"),
         Cause::Paused => "run `caudal cluster balancer resume`".to_owned(),
