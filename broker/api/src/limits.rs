@@ -190,7 +190,8 @@ pub const INCOMPLETE_BYTES_MAX: usize = 512 * 1024 * 1024;
 /// arrive beside it.
 pub const INCOMPLETE_BYTES_PER_CLIENT_MAX: usize = 160 * 1024 * 1024;
 
-/// Above this, a client's requests to the Kafka listener are read one at a time, so that the largest one still fits.
+/// Above this, a client's requests to the Kafka listener use its reserve, or else are read one at a time, so that the largest
+/// one still fits.
 pub const INCOMPLETE_BYTES_TOGETHER: usize = 60 * 1024 * 1024;
 
 /// A reserve for messages of which at most [`SHORT_MESSAGE_BYTES`] have arrived. Other clients at the same address may have
@@ -199,6 +200,27 @@ pub const INCOMPLETE_BYTES_FOR_SHORT: usize = 16 * 1024 * 1024;
 
 /// See [`INCOMPLETE_BYTES_FOR_SHORT`].
 pub const SHORT_MESSAGE_BYTES: usize = 64 * 1024;
+
+/// The largest request that may use a reserve. By default, producers send about 1 MiB at most.
+pub const ORDINARY_REQUEST_BYTES: usize = 2 * 1024 * 1024;
+
+/// How far such requests may exceed [`INCOMPLETE_BYTES_PER_CLIENT_MAX`], so that larger ones are throttled first.
+pub const INCOMPLETE_BYTES_FOR_ORDINARY: usize = 32 * 1024 * 1024;
+
+/// The reserve for such Kafka requests of one client. Each takes its whole size at once, so it never waits for another one.
+pub const REQUEST_RESERVE_BYTES_PER_CLIENT: usize = 128 * 1024 * 1024;
+
+/// The same for all clients of a broker.
+pub const REQUEST_RESERVE_BYTES: usize = 4 * REQUEST_RESERVE_BYTES_PER_CLIENT;
+
+/// The reserve for the responses of a client that has reached [`RESPONSE_BYTES_PER_CLIENT_MAX`].
+pub const RESPONSE_RESERVE_BYTES_PER_CLIENT: usize = 128 * 1024 * 1024;
+
+/// A connection that holds this much of the reserve waits, so that its streams cannot take all of it.
+pub const RESPONSE_RESERVE_BYTES_PER_CONNECTION: usize = 2 * 1024 * 1024;
+
+/// Replaces [`FETCH_BYTES_MAX`] for responses from the reserve. The first batch is always sent whole.
+pub const REDUCED_FETCH_BYTES: usize = 512 * 1024;
 
 /// Requests and streams that one shard serves at a time.
 pub const REQUESTS_PER_SHARD_MAX: usize = 32 * 1024;

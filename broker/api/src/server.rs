@@ -110,7 +110,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
     let validating = Arc::<Validating>::default();
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
-    usage::register(&views, Arc::clone(&meters), Arc::clone(&polling));
+    usage::register(&views, Arc::clone(&meters), Arc::clone(&polling), Arc::clone(&clients));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
     let (queues, routed_writes, schemas) = (Arc::default(), Arc::default(), Arc::default());
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {

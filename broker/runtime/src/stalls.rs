@@ -25,6 +25,8 @@ pub struct Stalls {
     timeout: Duration,
     watched: Mutex<Vec<Weak<Progress>>>,
     closed: AtomicU64,
+    /// Bytes of the responses of all listeners that clients have not read.
+    pub unread: Outstanding,
 }
 
 /// The memory of one connection or one client: unread answers, or incompletely received messages.
@@ -45,9 +47,6 @@ pub struct Progress {
     sweeps: AtomicU32,
     bytes: AtomicUsize,
     connection: Arc<Outstanding>,
-    client: Arc<Outstanding>,
-    /// Whether it also waits for the client's other connections, because its answer may be large.
-    is_bulk: bool,
     closer: Arc<Closer>,
 }
 
@@ -60,7 +59,8 @@ impl Default for Stalls {
 impl Stalls {
     /// Closes connections that make no progress for `timeout`.
     pub fn new(timeout: Duration) -> Stalls {
-        Stalls { timeout, watched: Mutex::default(), closed: AtomicU64::new(0) }
+        let unread = Outstanding::new(isize::MAX.cast_unsigned());
+        Stalls { timeout, watched: Mutex::default(), closed: AtomicU64::new(0), unread }
     }
 
     /// How long a client may leave a response unread, or a request incomplete.
@@ -68,16 +68,10 @@ impl Stalls {
         self.timeout
     }
 
-    /// Watches a response. If `is_bulk`, it waits until the client has read enough on all connections; others only wait for
-    /// their own connection.
-    pub fn watch(
-        &self,
-        [connection, client]: [Arc<Outstanding>; 2],
-        is_bulk: bool,
-        closer: Arc<Closer>,
-    ) -> Arc<Progress> {
+    /// Watches a response or a request. `connection` has the unread responses of its connection.
+    pub fn watch(&self, connection: Arc<Outstanding>, closer: Arc<Closer>) -> Arc<Progress> {
         let (sweeps, bytes) = (AtomicU32::new(TAKEN), AtomicUsize::new(0));
-        let progress = Arc::new(Progress { sweeps, bytes, connection, client, is_bulk, closer });
+        let progress = Arc::new(Progress { sweeps, bytes, connection, closer });
         let mut watched = self.watched.lock();
         if watched.len() == watched.capacity() {
             // A finished entry keeps its allocation, so it must not wait for the next sweep.
@@ -92,13 +86,6 @@ impl Stalls {
     /// How many responses were found stalled.
     pub fn closed(&self) -> u64 {
         self.closed.load(Ordering::Relaxed)
-    }
-
-    /// Bytes of responses that clients have not read.
-    pub fn outstanding_bytes(&self) -> usize {
-        let watched = self.watched.lock();
-        let live = watched.iter().filter_map(Weak::upgrade);
-        live.map(|progress| progress.bytes.load(Ordering::Relaxed)).sum()
     }
 
     /// Checks for ever.
@@ -135,8 +122,7 @@ impl Progress {
         self.sweeps.store(TAKEN, Ordering::Relaxed);
         let taken = self.bytes.swap(0, Ordering::Relaxed);
         self.connection.release(taken);
-        self.client.release(taken);
-        self.connection.has_room(waker) && (!self.is_bulk || self.client.has_room(waker))
+        self.connection.has_room(waker)
     }
 
     /// The client has to send or read something from now on.
@@ -150,7 +136,6 @@ impl Progress {
         self.sweeps.store(0, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.connection.add(bytes);
-        self.client.add(bytes);
     }
 }
 
@@ -158,7 +143,6 @@ impl Drop for Progress {
     fn drop(&mut self) {
         let bytes = *self.bytes.get_mut();
         self.connection.release(bytes);
-        self.client.release(bytes);
     }
 }
 
@@ -178,6 +162,17 @@ impl Outstanding {
     pub fn bytes(&self) -> usize {
         let own = self.bytes.load(Ordering::SeqCst).max(0).cast_unsigned();
         self.all.as_ref().map_or(own, |all| all.bytes() + own % limits::CLIENT_STEP_BYTES)
+    }
+
+    /// Whether [`Outstanding::has_room`] would have to wait.
+    pub fn is_full(&self) -> bool {
+        self.all.as_deref().unwrap_or(self).bytes() >= self.max
+    }
+
+    /// Wakes the tasks that wait in [`Outstanding::has_room`].
+    pub fn wake_all(&self) {
+        let waiting = std::mem::take(&mut *self.all.as_deref().unwrap_or(self).waiting.lock());
+        waiting.into_iter().for_each(Waker::wake);
     }
 
     /// Whether there is room for more; if not, the waker is woken when there is.
@@ -217,8 +212,7 @@ impl Outstanding {
             let whole = |bytes: isize| bytes - bytes.rem_euclid(limits::CLIENT_STEP_BYTES.cast_signed());
             all.grow(whole(before + by) - whole(before));
         } else if by < 0 && before >= self.max.cast_signed() {
-            let waiting = std::mem::take(&mut *self.waiting.lock());
-            waiting.into_iter().for_each(Waker::wake);
+            self.wake_all();
         }
     }
 }
@@ -227,17 +221,16 @@ impl Outstanding {
 mod tests {
     use super::*;
 
-    fn outstanding() -> [Arc<Outstanding>; 2] {
-        [limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_PER_CLIENT_MAX]
-            .map(|max| Arc::new(Outstanding::new(max)))
+    fn outstanding() -> Arc<Outstanding> {
+        Arc::new(Outstanding::new(limits::RESPONSE_BYTES_MAX))
     }
 
     #[test]
     fn only_a_response_that_is_not_asked_again_is_stalled() {
         let stalls = Stalls::default();
         let (stalled, idle) = (Arc::<Closer>::default(), Arc::<Closer>::default());
-        let slow = stalls.watch(outstanding(), true, Arc::clone(&stalled));
-        let quiet = stalls.watch(outstanding(), true, Arc::clone(&idle));
+        let slow = stalls.watch(outstanding(), Arc::clone(&stalled));
+        let quiet = stalls.watch(outstanding(), Arc::clone(&idle));
         slow.handed_out(10);
         quiet.handed_out(10);
         quiet.asked(Waker::noop());
@@ -245,10 +238,10 @@ mod tests {
             stalls.sweep();
         }
         assert!(!stalled.is_closed());
-        assert_eq!((stalls.closed(), stalls.outstanding_bytes()), (0, 10));
+        assert_eq!(stalls.closed(), 0);
         stalls.sweep();
         assert!(stalled.is_closed() && !idle.is_closed());
-        assert_eq!((stalls.closed(), stalls.outstanding_bytes()), (1, 0));
+        assert_eq!(stalls.closed(), 1);
         drop(quiet);
         stalls.sweep();
         assert!(stalls.watched.lock().is_empty());
@@ -257,18 +250,19 @@ mod tests {
     #[test]
     fn finished_responses_do_not_accumulate_between_sweeps() {
         let stalls = Stalls::default();
-        let watch = || stalls.watch(outstanding(), true, Arc::default());
+        let watch = || stalls.watch(outstanding(), Arc::default());
         let open: Vec<_> = (0..10).map(|_| watch()).collect();
         open.iter().for_each(|response| response.handed_out(1));
         (0..10_000).for_each(|_| drop(watch()));
         assert!(stalls.watched.lock().len() <= 4 * open.len());
-        assert_eq!(stalls.outstanding_bytes(), open.len());
+        (0..=SWEEPS).for_each(|_| stalls.sweep());
+        assert_eq!(stalls.closed(), open.len() as u64);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_connection_is_closed_after_the_configured_timeout() {
         let (stalls, closer) = (Stalls::new(Duration::from_secs(400)), Arc::<Closer>::default());
-        let response = stalls.watch(outstanding(), true, Arc::clone(&closer));
+        let response = stalls.watch(outstanding(), Arc::clone(&closer));
         response.handed_out(10);
         let mut running = Box::pin(stalls.run());
         for (seconds, is_closed) in [(399, false), (102, true)] {
@@ -280,8 +274,8 @@ mod tests {
     #[test]
     fn a_connection_hands_out_no_more_than_its_share() {
         let (stalls, outstanding) = (Stalls::default(), outstanding());
-        let first = stalls.watch(outstanding.clone(), true, Arc::default());
-        let second = stalls.watch(outstanding, true, Arc::default());
+        let first = stalls.watch(Arc::clone(&outstanding), Arc::default());
+        let second = stalls.watch(outstanding, Arc::default());
         first.handed_out(limits::RESPONSE_BYTES_MAX);
         assert!(!second.asked(Waker::noop()));
         assert!(first.asked(Waker::noop()) && second.asked(Waker::noop()));
@@ -289,23 +283,6 @@ mod tests {
         assert!(!first.asked(Waker::noop()));
         drop(second);
         assert!(first.asked(Waker::noop()));
-    }
-
-    #[test]
-    fn a_client_hands_out_no_more_than_its_share_over_many_connections() {
-        let (stalls, [_, client]) = (Stalls::default(), outstanding());
-        let watch = |is_bulk| {
-            let [connection, _] = outstanding();
-            stalls.watch([connection, Arc::clone(&client)], is_bulk, Arc::default())
-        };
-        let all: Vec<_> = (0..4).map(|_| watch(true)).collect();
-        for response in &all {
-            assert!(response.asked(Waker::noop()));
-            response.handed_out(limits::RESPONSE_BYTES_MAX);
-        }
-        let next = watch(true);
-        assert!(!next.asked(Waker::noop()) && watch(false).asked(Waker::noop()));
-        assert!(all[0].asked(Waker::noop()) && next.asked(Waker::noop()));
     }
 
     #[test]

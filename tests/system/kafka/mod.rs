@@ -8,6 +8,7 @@ mod idle_partitions;
 mod isolation;
 mod metadata;
 mod share_groups;
+mod slow_clients;
 mod timeouts;
 mod topics;
 mod transactions;

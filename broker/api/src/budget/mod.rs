@@ -18,6 +18,7 @@ use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
 pub use caudal_broker_runtime::stalls::Progress;
 
+pub use self::clients::ReadPermit;
 pub use self::sent_ahead::LOOK;
 pub use self::slots::RequestSlot;
 pub use self::steps::Next;
@@ -39,16 +40,9 @@ impl RequestContext {
         self.slot.as_ref()
     }
 
-    /// Closes the connection if the client stops sending a request, or stops reading a response. `is_bulk` is for responses
-    /// with records.
-    pub fn watch_progress(
-        &self,
-        client: &ClientConnection,
-        slot: &RequestSlot,
-        is_bulk: bool,
-    ) -> Arc<Progress> {
-        let outstanding = [Arc::clone(&client.outstanding), slot.answers()];
-        self.meter.stalls.watch(outstanding, is_bulk, Arc::clone(&client.closer))
+    /// Closes the connection if the client stops sending a request, or stops reading a response.
+    pub fn watch_progress(&self, client: &ClientConnection) -> Arc<Progress> {
+        self.meter.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
     }
 
     pub fn turns(&self) -> &Turns {

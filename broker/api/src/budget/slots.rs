@@ -4,6 +4,8 @@
 //! Each client (one address) has a share of them. When that is used up, or no slot is free, the connection with the most unused
 //! requests is closed. A client's memory is counted over all shards.
 
+mod responses;
+
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -16,9 +18,9 @@ use caudal_broker_runtime::connections::Closer;
 use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::stalls::Outstanding;
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
 
-use super::clients::{Clients, Memory};
+use self::responses::Charges;
+use super::clients::{Clients, Memory, ReadPermit};
 use crate::limits;
 
 /// A connection with fewer unused requests than this is never closed for others: a client may open some in advance.
@@ -34,13 +36,23 @@ pub(crate) struct Origin {
     /// Requests of which only the headers have come.
     unused: AtomicUsize,
     closing: AtomicBool,
+    /// The bytes that it holds of its client's reserve for responses.
+    reserved_responses: AtomicUsize,
 }
 
 impl Origin {
     /// A connection from an address, and what closes it.
     pub(crate) fn new(address: IpAddr, closer: Arc<Closer>) -> Origin {
         let (share, closing) = (OnceLock::new(), AtomicBool::new(false));
-        Origin { address, closer, share, open: AtomicUsize::new(0), unused: AtomicUsize::new(0), closing }
+        Origin {
+            address,
+            closer,
+            share,
+            open: AtomicUsize::new(0),
+            unused: AtomicUsize::new(0),
+            closing,
+            reserved_responses: AtomicUsize::new(0),
+        }
     }
 }
 
@@ -53,7 +65,7 @@ struct Share {
     /// Bytes of incompletely received messages.
     partial: Outstanding,
     /// Bytes of answers that it has not read.
-    answers: Arc<Outstanding>,
+    answers: Outstanding,
     /// The same two on all shards.
     memory: Arc<Memory>,
 }
@@ -62,7 +74,7 @@ impl Share {
     fn new(memory: Arc<Memory>) -> Share {
         let (requests, ending) = Default::default();
         let partial = Outstanding::on_one_shard(Arc::clone(&memory.partial));
-        let answers = Arc::new(Outstanding::on_one_shard(Arc::clone(&memory.answers)));
+        let answers = Outstanding::on_one_shard(Arc::clone(&memory.answers));
         Share { requests, ending, partial, answers, memory }
     }
 }
@@ -90,8 +102,7 @@ pub struct RequestSlot {
     origin: Arc<Origin>,
     share: Arc<Share>,
     partial: AtomicUsize,
-    /// The size of the answer until it is handed to the connection.
-    answer: AtomicUsize,
+    charges: Mutex<Charges>,
     is_used: AtomicBool,
 }
 
@@ -118,8 +129,8 @@ impl RequestSlots {
         origin.open.fetch_add(1, Ordering::Relaxed);
         origin.unused.fetch_add(1, Ordering::Relaxed);
         let (slots, origin) = (Arc::clone(self), Arc::clone(origin));
-        let (partial, answer, is_used) = Default::default();
-        let slot = RequestSlot { slots, origin, share, partial, answer, is_used };
+        let (partial, charges, is_used) = Default::default();
+        let slot = RequestSlot { slots, origin, share, partial, charges, is_used };
         if own > limits::REQUESTS_PER_CLIENT_MAX && !self.close_unused(Some(&slot.share)) {
             return Err(Refusal::Throttled { limit: "the number of requests of one client" });
         }
@@ -140,8 +151,8 @@ impl RequestSlots {
         }
         origins.push(Arc::downgrade(origin));
         let share = shares.get(&origin.address).and_then(Weak::upgrade);
-        let share =
-            share.unwrap_or_else(|| Arc::new(Share::new(self.clients.of(origin.address, Memory::default))));
+        let share = share
+            .unwrap_or_else(|| Arc::new(Share::new(self.clients.memory.of(origin.address, Memory::default))));
         shares.insert(origin.address, Arc::downgrade(&share));
         share
     }
@@ -179,38 +190,24 @@ impl RequestSlot {
         }
     }
 
-    /// The bytes of answers that the client has not read.
-    pub fn answers(&self) -> Arc<Outstanding> {
-        Arc::clone(&self.share.answers)
+    /// Waits until more of a request of `bytes` may be read. If the client's budget is full, that needs a permit, which the
+    /// caller keeps until the request is complete.
+    pub async fn may_grow(&self, bytes: usize) -> Option<ReadPermit> {
+        if !self.share.partial.is_full() {
+            return None;
+        }
+        // Boxed, or every idle connection would carry the memory of this wait.
+        Box::pin(self.wait_for_permit(bytes)).await
     }
 
-    /// Waits until the client has read enough of its other answers to build one of `bytes`.
-    pub async fn builds(&self, bytes: usize) {
-        // The waiting request's own earlier answer must not block others.
-        self.built(0);
-        has_room(&self.share.answers).await;
-        self.built(bytes);
-    }
-
-    /// Waits until more of the message may be read: until the client has less in memory, or it is this message's turn. Then it
-    /// is the only one of the client that is read on, as long as the permit is held.
-    pub async fn may_grow(&self) -> Option<OwnedSemaphorePermit> {
+    async fn wait_for_permit(&self, bytes: usize) -> Option<ReadPermit> {
+        let memory = &self.share.memory;
         tokio::select! {
             biased;
+            Some(permit) = self.slots.clients.reserve(memory, bytes) => Some(permit),
+            Ok(permit) = Arc::clone(&memory.last).acquire_owned() => Some(ReadPermit::Exclusive(permit)),
             () = has_room(&self.share.partial) => None,
-            // The semaphore is never closed.
-            last = Arc::clone(&self.share.memory.last).acquire_owned() => last.ok(),
         }
-    }
-
-    /// Sets the size of the answer; 0 when it is handed to the connection.
-    pub fn built(&self, bytes: usize) {
-        self.share.answers.change(self.answer.swap(bytes, Ordering::Relaxed), bytes);
-    }
-
-    /// The size of the answer, if it was set.
-    pub fn answer_bytes(&self) -> usize {
-        self.answer.load(Ordering::Relaxed)
     }
 
     /// Sets how many bytes of an incomplete message lie in memory.
@@ -227,8 +224,11 @@ impl RequestSlot {
         all.fetch_sub(before, Ordering::Relaxed);
         let all = all.fetch_add(partial, Ordering::Relaxed) + partial;
         let more = if partial > limits::SHORT_MESSAGE_BYTES { 0 } else { limits::INCOMPLETE_BYTES_FOR_SHORT };
-        let is_full = self.share.partial.bytes() > limits::INCOMPLETE_BYTES_PER_CLIENT_MAX + more
-            || all > limits::INCOMPLETE_BYTES_MAX + more;
+        let mut client_max = limits::INCOMPLETE_BYTES_PER_CLIENT_MAX + more;
+        if partial <= limits::ORDINARY_REQUEST_BYTES {
+            client_max += limits::INCOMPLETE_BYTES_FOR_ORDINARY;
+        }
+        let is_full = self.share.partial.bytes() > client_max || all > limits::INCOMPLETE_BYTES_MAX + more;
         match partial > 0 && is_full {
             true => Err(Refusal::Throttled { limit: "the memory for messages that are not whole yet" }),
             false => Ok(()),
@@ -249,7 +249,7 @@ impl Drop for RequestSlot {
         self.used();
         // Lowering the number is never refused.
         let _ = self.holds(0);
-        self.built(0);
+        self.handed_out(0);
         self.origin.open.fetch_sub(1, Ordering::Relaxed);
         if self.origin.closing.load(Ordering::Relaxed) {
             self.share.ending.fetch_sub(1, Ordering::Relaxed);
@@ -264,7 +264,7 @@ impl Drop for RequestSlot {
 mod tests {
     use super::*;
 
-    fn slots() -> Arc<RequestSlots> {
+    pub(super) fn slots() -> Arc<RequestSlots> {
         of_shard(&Arc::default())
     }
 
@@ -272,7 +272,7 @@ mod tests {
         Arc::new(RequestSlots::new(Arc::new(ShardMeter::new(&[])), Arc::clone(clients)))
     }
 
-    fn origin(host: u8) -> Arc<Origin> {
+    pub(super) fn origin(host: u8) -> Arc<Origin> {
         Arc::new(Origin::new(IpAddr::from([10, 0, 0, host]), Arc::default()))
     }
 
@@ -327,6 +327,9 @@ mod tests {
         let of_one: Vec<_> = (0..3).map(|_| slots.take(&origin(1)).unwrap()).collect();
         assert!(of_one[0].holds(half).is_ok() && of_one[1].holds(half).is_ok());
         let short = limits::SHORT_MESSAGE_BYTES;
+        let ordinary = limits::ORDINARY_REQUEST_BYTES;
+        assert!(of_one[2].holds(ordinary + 1).is_err() && of_one[2].holds(ordinary).is_ok());
+        assert!(of_one[1].holds(half + limits::INCOMPLETE_BYTES_FOR_ORDINARY).is_err());
         assert!(of_one[2].holds(short + 1).is_err());
         assert!(of_one[2].holds(short).is_ok(), "members of groups are heard");
         assert!(of_one[0].holds(0).is_ok() && of_one[2].holds(short + 1).is_ok());
@@ -349,14 +352,37 @@ mod tests {
         let clients = Arc::default();
         let [one, other] = [(); 2].map(|()| of_shard(&clients).take(&origin(1)).unwrap());
         one.holds(limits::INCOMPLETE_BYTES_TOGETHER).unwrap();
-        let last = one.may_grow().await;
+        let last = one.may_grow(limits::ORDINARY_REQUEST_BYTES + 1).await;
         assert!(last.is_some());
-        let mut waits = std::pin::pin!(other.may_grow());
+        let mut waits = std::pin::pin!(other.may_grow(limits::ORDINARY_REQUEST_BYTES + 1));
         assert!(poll_fn(|cx| Poll::Ready(waits.as_mut().poll(cx).is_pending())).await);
         drop(last);
         assert!(waits.await.is_some());
         one.holds(0).unwrap();
-        assert!(other.may_grow().await.is_none(), "there is room for all");
+        assert!(other.may_grow(limits::ORDINARY_REQUEST_BYTES + 1).await.is_none(), "there is room for all");
+    }
+
+    #[tokio::test]
+    async fn the_request_reserve_is_bounded_for_a_client_and_for_all() {
+        let slots = slots();
+        let bytes = limits::ORDINARY_REQUEST_BYTES;
+        let mut held = Vec::new();
+        let mut reserved = Vec::new();
+        for host in 1..=5 {
+            let slot = slots.take(&origin(host)).unwrap();
+            slot.holds(limits::INCOMPLETE_BYTES_TOGETHER).unwrap();
+            let mut permits = Vec::new();
+            while let Some(permit @ ReadPermit::Reserved(_)) = slot.may_grow(bytes).await {
+                assert!(permit.covers(bytes) && !permit.covers(bytes + 1));
+                permits.push(permit);
+            }
+            reserved.push(permits.len() * bytes);
+            held.push((slot, permits));
+        }
+        let full = limits::REQUEST_RESERVE_BYTES_PER_CLIENT;
+        assert_eq!(reserved, [full, full, full, full, 0]);
+        drop(held);
+        assert_eq!(slots.clients.request_reserve.available_permits(), limits::REQUEST_RESERVE_BYTES);
     }
 
     #[tokio::test]
@@ -364,9 +390,9 @@ mod tests {
         let clients = Arc::default();
         let [one, other] = [(); 2].map(|()| of_shard(&clients).take(&origin(1)).unwrap());
         assert!(one.holds(limits::INCOMPLETE_BYTES_PER_CLIENT_MAX).is_ok());
-        assert!(other.holds(limits::SHORT_MESSAGE_BYTES + 1).is_err());
+        assert!(other.holds(limits::ORDINARY_REQUEST_BYTES + 1).is_err());
         one.builds(limits::RESPONSE_BYTES_PER_CLIENT_MAX).await;
-        let mut waits = std::pin::pin!(other.builds(1));
+        let mut waits = std::pin::pin!(other.builds_without_reserve(1));
         assert!(poll_fn(|cx| Poll::Ready(waits.as_mut().poll(cx).is_pending())).await);
         // The task ends when the other shard wakes it.
         tokio::join!(waits, async { one.built(0) });
@@ -379,7 +405,7 @@ mod tests {
         let first = slots.take(&client).unwrap();
         first.builds(large).await;
         let second = slots.take(&client).unwrap();
-        let mut waits = std::pin::pin!(second.builds(1));
+        let mut waits = std::pin::pin!(second.builds_without_reserve(1));
         assert!(poll_fn(|cx| Poll::Ready(waits.as_mut().poll(cx).is_pending())).await);
         slots.take(&origin(2)).unwrap().builds(large).await;
         first.built(large / 2);

@@ -266,7 +266,10 @@ impl Stream {
             let Some(number) = self.turns.pop_front() else { return };
             match self.look(number) {
                 Ok(Some((next_read, readable))) => {
-                    let max_bytes = self.max_bytes.min(usize::try_from(self.credit).unwrap_or(0));
+                    let mut max_bytes = self.max_bytes.min(usize::try_from(self.credit).unwrap_or(0));
+                    if self.context.slot().is_some_and(|slot| slot.is_budget_full()) {
+                        max_bytes = max_bytes.min(limits::REDUCED_FETCH_BYTES);
+                    }
                     let read = self.context.read(readable, max_bytes);
                     self.read = Box::pin(async move { (next_read, read.await) });
                     self.reading = true;

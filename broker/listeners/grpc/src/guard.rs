@@ -106,8 +106,8 @@ where
         // Health and reflection have streams too, and are not among the counted methods.
         let may_last = is_stream || head.uri.path().starts_with("/grpc.");
         let login = may_last.then(|| context.stream_login()).flatten();
-        let [sending, taking] =
-            [false, is_fetch].map(|is_bulk| context.watch_progress(&client, &slot, is_bulk));
+        let sending = context.watch_progress(&client);
+        let progress = context.watch_progress(&client);
         let next = Arc::new(Next::default());
         // A stream stops reading when it likes, and would keep its client's turn meanwhile.
         let mut body =
@@ -143,7 +143,7 @@ where
         if slot.answer_bytes() >= LONG_FROM_BYTES {
             (first, body) = context.offload(move || encode(body)).await?;
         }
-        let body = Watched { first, body, progress: taking, slot, login, is_extension: method.is_some() };
+        let body = Watched { first, body, progress, slot, login, is_fetch, is_extension: method.is_some() };
         Ok(Response::from_parts(head, Body::new(body)))
     }
 }
@@ -171,6 +171,8 @@ struct Watched {
     /// Held until the response is complete.
     slot: Arc<RequestSlot>,
     login: Option<StreamLogin>,
+    /// Responses with records also wait for the client's other connections.
+    is_fetch: bool,
     /// Clients of other protocols do not reconnect after `UNAUTHENTICATED`.
     is_extension: bool,
 }
@@ -186,9 +188,15 @@ impl HttpBody for Watched {
         let this = self.get_mut();
         // A message that leaves in pieces counts as a whole, and so needs no more room once it has begun.
         let is_between_messages = this.body.size_hint().lower() == 0;
-        // A response that is counted already must not wait: such responses alone can use up the client's budget.
-        if !this.progress.asked(cx.waker()) && is_between_messages && this.slot.answer_bytes() == 0 {
-            return Poll::Pending;
+        let has_room = this.progress.asked(cx.waker());
+        if is_between_messages {
+            this.slot.sent();
+            // A response that is counted already must not wait: such responses alone can use up the client's budget.
+            let is_admitted =
+                this.slot.answer_bytes() > 0 || (has_room && (!this.is_fetch || this.slot.admit(cx.waker())));
+            if !is_admitted {
+                return Poll::Pending;
+            }
         }
         let frame = match this.first.take() {
             Some(first) => Poll::Ready(Some(first)),
@@ -208,8 +216,9 @@ impl HttpBody for Watched {
         if let Poll::Ready(Some(Ok(frame))) = &frame
             && let Some(data) = frame.data_ref()
         {
-            this.progress.handed_out(data.len() + this.body.size_hint().lower() as usize);
-            this.slot.built(0);
+            let unsent = data.len() + this.body.size_hint().lower() as usize;
+            this.progress.handed_out(unsent);
+            this.slot.handed_out(unsent);
         }
         frame
     }

@@ -81,8 +81,7 @@ async fn serve(
     browsers::reject(head, client.is_encrypted(), hosts)?;
     let context = context.begin_request(client, method.needs, &head.headers).await.map_err(rejected)?;
     let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
-    let (sending, bytes_max) =
-        (context.watch_progress(client, &slot, false), JSON_GROWTH * method.request_bytes_max);
+    let (sending, bytes_max) = (context.watch_progress(client), JSON_GROWTH * method.request_bytes_max);
     let encoding = header(&head.headers, "content-encoding");
     let json = body::read(body, bytes_max, &slot, sending).await.map_err(rejected)?;
     let json = body::decompress(&context, encoding, json, bytes_max).await.map_err(rejected)?;
@@ -92,7 +91,7 @@ async fn serve(
     }
     let json = (call.serve)(context.clone(), json).await?;
     slot.holds(0).map_err(rejected)?;
-    let reading = context.watch_progress(client, &slot, false);
+    let reading = context.watch_progress(client);
     Ok(Body::new(body::Pieces::new(json.into(), slot, reading)))
 }
 

@@ -26,7 +26,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::affinity::Reservation;
 use super::incoming::{Incoming, Partial};
-use super::limits::{READ_BYTES, SEND_STEP_BYTES, WRITE_PIECES_MAX};
+use super::limits::{ORDINARY_REQUEST_BYTES, READ_BYTES, SEND_STEP_BYTES, WRITE_PIECES_MAX};
 use super::produce::Produces;
 use super::throttle::Throttle;
 use super::{Kafka, sasl, share, table};
@@ -290,11 +290,13 @@ impl Session {
         }
         let slot = self.partial.slot(&self.kafka.context)?;
         if !table::is_brief(header.api) || body.len() > READ_BYTES {
-            // Answers that the client has not read lie in memory: until it reads some, no other is made. An answer can be as
-            // large as its request. If the client disconnects, a request that has not begun is dropped.
+            // Unread responses are in memory, and a response can be as large as its request. If the client disconnects, a
+            // request that has not begun is dropped.
+            let is_ordinary = body.len() <= ORDINARY_REQUEST_BYTES;
             let has_room = tokio::select! {
                 biased;
-                () = slot.builds(body.len()) => true,
+                () = slot.builds(body.len()), if is_ordinary => true,
+                () = slot.builds_without_reserve(body.len()), if !is_ordinary => true,
                 () = self.incoming.disconnected(&mut self.io) => false,
             };
             if !has_room {
@@ -308,7 +310,7 @@ impl Session {
         }
         let answered = tokio::select! {
             biased;
-            answered = table::answer(&self.kafka, &header, body, &mut self.output, &mut self.throttle, waiter) => {
+            answered = table::answer(&self.kafka, &header, body, &mut self.output, &mut self.throttle, waiter, &slot) => {
                 answered.map(|()| true)?
             }
             () = self.incoming.disconnected(&mut self.io), if table::may_wait(header.api) => false,

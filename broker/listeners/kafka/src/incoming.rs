@@ -8,12 +8,11 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
-use caudal_broker_api::budget::RequestSlot;
+use caudal_broker_api::budget::{ReadPermit, RequestSlot};
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::listener::{Alarm, Connection};
 use caudal_kafka::{Error, next_request, request_size};
 use tokio::io::AsyncReadExt;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::connection::Closed;
 use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES, READ_BYTES_MIN};
@@ -125,13 +124,13 @@ fn silence(of_a_request: usize, stall_timeout: Duration) -> Duration {
 pub(super) struct Partial {
     pub(super) client: ClientConnection,
     slot: Option<RequestSlot>,
-    /// Held while the client has much in memory, and only this request may be read on.
-    last: Option<OwnedSemaphorePermit>,
+    /// Held for a request that is read although the client's budget is full.
+    permit: Option<ReadPermit>,
 }
 
 impl Partial {
     pub(super) fn new(client: ClientConnection) -> Partial {
-        Partial { client, slot: None, last: None }
+        Partial { client, slot: None, permit: None }
     }
 
     /// Takes a slot for a request of this connection.
@@ -144,13 +143,14 @@ impl Partial {
     /// Sets how many bytes of such requests lie in memory.
     pub(super) fn holds(&mut self, context: &RequestContext, bytes: usize) -> Result<(), Refusal> {
         if bytes <= READ_BYTES {
-            (self.slot, self.last) = (None, None);
+            (self.slot, self.permit) = (None, None);
             return Ok(());
         }
         if self.slot.is_none() {
             self.slot = Some(self.slot(context)?);
         }
-        self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(bytes))
+        let reserved = self.permit.as_ref().map_or(0, ReadPermit::reserved_bytes);
+        self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(bytes.saturating_sub(reserved)))
     }
 
     /// Waits until more of a large request may be read. `whole` is its size.
@@ -158,8 +158,10 @@ impl Partial {
         if whole > READ_BYTES && self.slot.is_none() {
             self.slot = Some(self.slot(context)?);
         }
-        if let Some(slot) = self.slot.as_ref().filter(|_| self.last.is_none()) {
-            self.last = slot.may_grow().await;
+        // The permit may be that of the previous request.
+        self.permit.take_if(|permit| !permit.covers(whole));
+        if let Some(slot) = self.slot.as_ref().filter(|_| self.permit.is_none()) {
+            self.permit = slot.may_grow(whole).await;
         }
         Ok(())
     }

@@ -3,11 +3,12 @@
 use std::ops::RangeInclusive;
 
 use bytestring::ByteString;
+use caudal_broker_api::budget::RequestSlot;
 use caudal_broker_api::records::Waiter;
 use caudal_kafka::messages::api_versions::{ApiRange, Request, Response};
 use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 
-use super::limits::CLIENT_CHARS_MAX;
+use super::limits::{CLIENT_CHARS_MAX, REDUCED_FETCH_BYTES};
 use super::throttle::Throttle;
 use super::{
     Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, share, topics, transactions,
@@ -55,12 +56,17 @@ pub(super) async fn answer(
     output: &mut Output,
     throttle: &mut Throttle,
     waiter: &mut Waiter,
+    slot: &RequestSlot,
 ) -> Result<(), Error> {
     if header.api != Api::Fetch {
         // Boxed: otherwise every idle connection would have room for the largest of all handlers.
         return Box::pin(answer_other(kafka, header, body, output, throttle)).await;
     }
-    respond!(Fetch, fetch::fetch(kafka, header, header.body(body)?, waiter), kafka, header, output, throttle);
+    let mut request: caudal_kafka::messages::fetch::Request = header.body(body)?;
+    if slot.uses_reserve() {
+        request.max_bytes = request.max_bytes.min(REDUCED_FETCH_BYTES as i32);
+    }
+    respond!(Fetch, fetch::fetch(kafka, header, request, waiter), kafka, header, output, throttle);
     Ok(())
 }
 

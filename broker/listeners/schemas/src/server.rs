@@ -85,10 +85,9 @@ impl Server {
         let context = self.context.begin_request(client, Needs::Login, &head.headers).await?;
         self.check_origin(&context, head)?;
         let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
-        let body =
-            body::read(incoming, BODY_BYTES_MAX, &slot, context.watch_progress(client, &slot, false)).await?;
+        let body = body::read(incoming, BODY_BYTES_MAX, &slot, context.watch_progress(client)).await?;
         slot.builds(0).await;
-        let progress = context.watch_progress(client, &slot, false);
+        let progress = context.watch_progress(client);
         let query = head.uri.query().unwrap_or_default().to_owned();
         let response = (route.serve)(Call { context, path, query, body }).await?;
         slot.holds(0)?;

@@ -92,7 +92,8 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let this = self.get_mut();
         if this.unsent.is_empty() {
-            if let Some((_, progress)) = &this.budget {
+            if let Some((slot, progress)) = &this.budget {
+                slot.sent();
                 progress.asked(Waker::noop());
             }
             let Some(next) = &mut this.next else { return Poll::Ready(None) };
@@ -107,7 +108,7 @@ impl Body for ResponseBody {
             progress.asked(Waker::noop());
             progress.handed_out(piece.len());
             if this.unsent.is_empty() {
-                slot.built(0);
+                slot.handed_out(piece.len());
             }
         }
         Poll::Ready(Some(Ok(Frame::data(piece))))

@@ -26,7 +26,7 @@ pub(super) fn write(
     budget("uncommitted", uncommitted as usize, limits::SHARD_UNCOMMITTED_BYTES_MAX as usize, shards);
     let partial = meters.shards.iter().map(|shard| shard.partial_bytes.load(Relaxed)).sum();
     budget("incomplete_requests", partial, limits::INCOMPLETE_BYTES_MAX, shards);
-    let outstanding = meters.shards.iter().map(|shard| shard.stalls.outstanding_bytes()).sum();
+    let outstanding = meters.shards.iter().map(|shard| shard.stalls.unread.bytes()).sum();
     let connections = meters.shards.iter().map(|shard| shard.connections.load(Relaxed)).sum();
     budget("responses", outstanding, limits::RESPONSE_BYTES_MAX, connections);
     let backlogs: Vec<_> = broker.mailboxes.iter().map(|mailbox| mailbox.backlog()).collect();

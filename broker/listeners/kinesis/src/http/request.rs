@@ -106,7 +106,7 @@ impl Server {
         if !operation.is_put() {
             slot.builds(0).await;
         }
-        let progress = context.watch_progress(client, &slot, false);
+        let progress = context.watch_progress(client);
         let streams = Streams::new(context, Arc::clone(&self.updates));
         let reply = (operation.run)(Call { streams, request, region: region.to_owned() }).await?;
         slot.holds(0)?;
@@ -130,7 +130,7 @@ impl Server {
         }
         let (context, slot) = (unverified.context(), slot(unverified.context()));
         let max = if operation.is_put() { PUT_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
-        let body = body::read(incoming, max, &slot, context.watch_progress(client, &slot, false)).await?;
+        let body = body::read(incoming, max, &slot, context.watch_progress(client)).await?;
         let region = signature.as_ref().map_or(DEFAULT_REGION, |signature| signature.region);
         let Some(signature) = signature.ok().filter(|_| unverified.needs_signature()) else {
             return Ok((unverified.verify(client, None).await?, body, region));

@@ -1,0 +1,184 @@
+//! Counts the unread responses of a client. If slow connections have filled its budget, the others receive smaller responses
+//! from a reserve (ADR 61).
+
+use std::future::poll_fn;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+use std::task::{Poll, Waker};
+
+use super::{RequestSlot, has_room};
+use crate::limits::{RESPONSE_RESERVE_BYTES_PER_CLIENT, RESPONSE_RESERVE_BYTES_PER_CONNECTION};
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Pool {
+    #[default]
+    Budget,
+    Reserve,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Charge {
+    pool: Pool,
+    bytes: usize,
+}
+
+/// The memory of one request's responses.
+#[derive(Debug, Default)]
+pub(super) struct Charges {
+    /// The pool that has admitted the latest response.
+    pool: Pool,
+    /// A response that has not been handed to the connection.
+    built: Charge,
+    /// A response that the connection is sending.
+    sending: Charge,
+}
+
+impl RequestSlot {
+    /// Waits until the client's budget or its reserve admits a response, and counts `bytes` for it.
+    pub async fn builds(&self, bytes: usize) {
+        // The waiting request's own earlier response must not block others.
+        self.built(0);
+        poll_fn(|cx| if self.admit(cx.waker()) { Poll::Ready(()) } else { Poll::Pending }).await;
+        self.built(bytes);
+    }
+
+    /// As [`RequestSlot::builds`], for a large response that cannot be reduced.
+    pub async fn builds_without_reserve(&self, bytes: usize) {
+        self.built(0);
+        has_room(&self.share.answers).await;
+        self.charges.lock().pool = Pool::Budget;
+        self.built(bytes);
+    }
+
+    /// Whether the next response may be built. If not, the waker is woken when that may have changed.
+    pub fn admit(&self, waker: &Waker) -> bool {
+        // The waker is registered only for a wait: the list is not emptied while the budget stays full.
+        let mut pool = self.available_pool();
+        if pool.is_none() {
+            // The reserve is checked again, because a release before the registration has woken nothing.
+            pool =
+                if self.share.answers.has_room(waker) { Some(Pool::Budget) } else { self.available_pool() };
+        }
+        let Some(pool) = pool else { return false };
+        self.charges.lock().pool = pool;
+        true
+    }
+
+    /// Whether a response would have to use the reserve now.
+    pub fn is_budget_full(&self) -> bool {
+        self.share.answers.is_full()
+    }
+
+    /// Whether the latest response was admitted by the reserve.
+    pub fn uses_reserve(&self) -> bool {
+        self.charges.lock().pool == Pool::Reserve
+    }
+
+    /// Sets the size of the response.
+    pub fn built(&self, bytes: usize) {
+        let Charges { pool, built, .. } = &mut *self.charges.lock();
+        self.replace(built, Charge { pool: *pool, bytes });
+    }
+
+    /// The size of the response, if it was set and has not been handed to the connection.
+    pub fn answer_bytes(&self) -> usize {
+        self.charges.lock().built.bytes
+    }
+
+    /// The connection has the response, and still has to send `bytes` of it.
+    pub fn handed_out(&self, bytes: usize) {
+        let Charges { pool, built, sending } = &mut *self.charges.lock();
+        self.replace(sending, Charge { pool: *pool, bytes });
+        self.replace(built, Charge::default());
+    }
+
+    /// The connection has sent all that it was handed.
+    pub fn sent(&self) {
+        self.replace(&mut self.charges.lock().sending, Charge::default());
+    }
+
+    fn available_pool(&self) -> Option<Pool> {
+        if !self.is_budget_full() {
+            return Some(Pool::Budget);
+        }
+        self.reserves().iter().all(|(used, max)| used.load(SeqCst) < *max).then_some(Pool::Reserve)
+    }
+
+    /// The usage and the limit of the reserve, for the connection and for its client.
+    fn reserves(&self) -> [(&AtomicUsize, usize); 2] {
+        [
+            (&self.origin.reserved_responses, RESPONSE_RESERVE_BYTES_PER_CONNECTION),
+            (&self.share.memory.reserved_responses, RESPONSE_RESERVE_BYTES_PER_CLIENT),
+        ]
+    }
+
+    fn replace(&self, charge: &mut Charge, new: Charge) {
+        let old = std::mem::replace(charge, new);
+        self.slots.meter.stalls.unread.change(old.bytes, new.bytes);
+        let bytes_in = |pool| [old, new].map(|charge| if charge.pool == pool { charge.bytes } else { 0 });
+        let [from, to] = bytes_in(Pool::Budget);
+        self.share.answers.change(from, to);
+        let [from, to] = bytes_in(Pool::Reserve);
+        for (used, max) in self.reserves() {
+            if to > from {
+                used.fetch_add(to - from, SeqCst);
+            } else if to < from && used.fetch_sub(from - to, SeqCst) >= max {
+                self.share.answers.wake_all();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::task::Wake;
+
+    use super::super::tests::{origin, slots};
+    use super::*;
+    use crate::limits::{REDUCED_FETCH_BYTES, RESPONSE_BYTES_PER_CLIENT_MAX};
+
+    #[derive(Default)]
+    struct Wakes(AtomicUsize);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, SeqCst);
+        }
+    }
+
+    #[test]
+    fn the_reserve_is_bounded_and_wakes_only_those_that_wait() {
+        for (is_one_connection, max) in
+            [(true, RESPONSE_RESERVE_BYTES_PER_CONNECTION), (false, RESPONSE_RESERVE_BYTES_PER_CLIENT)]
+        {
+            let slots = slots();
+            let connection = origin(1);
+            let take =
+                || slots.take(&if is_one_connection { Arc::clone(&connection) } else { origin(1) }).unwrap();
+            let wakes = Arc::new(Wakes::default());
+            let waker = Waker::from(Arc::clone(&wakes));
+            // Concurrent responses can exceed the budget, which must not reduce the reserve.
+            let paused = take();
+            paused.handed_out(3 * RESPONSE_BYTES_PER_CLIENT_MAX);
+            let mut held = Vec::new();
+            for _ in 0..max / REDUCED_FETCH_BYTES {
+                let slot = take();
+                assert!(slot.admit(&waker) && slot.uses_reserve());
+                slot.built(1);
+                slot.handed_out(REDUCED_FETCH_BYTES);
+                held.push(slot);
+            }
+            assert_eq!(slots.meter.stalls.unread.bytes(), 3 * RESPONSE_BYTES_PER_CLIENT_MAX + max);
+            let next = take();
+            assert!(!next.admit(&waker));
+            held[0].sent();
+            assert_eq!(wakes.0.load(SeqCst), 1);
+            assert!(next.admit(&waker) && next.uses_reserve());
+            drop((paused, held));
+            assert!(next.admit(&waker) && !next.uses_reserve());
+            assert_eq!(next.reserves().map(|(used, _)| used.load(SeqCst)), [0, 0]);
+            assert_eq!(slots.meter.stalls.unread.bytes(), 0);
+        }
+    }
+}
