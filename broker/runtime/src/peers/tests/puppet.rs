@@ -34,6 +34,7 @@ pub(super) fn hello(node: i32, boot: u128, class: Class) -> Hello {
         shards: 1,
         kafka_address: format!("kafka{node}:9092"),
         follower_fetching: false,
+        accepts_probes: false,
     }
 }
 
