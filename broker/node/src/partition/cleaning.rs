@@ -7,6 +7,7 @@ use caudal_proto::peer;
 
 use super::clean_targets::{Circumstances, CleanTargets, committed};
 use super::{OpenReplica, Partition, ReplicaState, new_message};
+use crate::deletions::Target;
 use crate::event::{CleanOutput, DiskSpace, Now, Output};
 use crate::shard_state::ShardState;
 
@@ -47,6 +48,11 @@ impl Partition {
             shard.dirty.insert(*id);
         }
         for (target, to) in wanted {
+            // The log finds expired tombstones by its own copy of the settings, which is outdated until the pass ends.
+            let is_change = |output: &Output| matches!(output, Output::Configure { partition, .. } if *partition == self.id);
+            if target == Target::TombstonesTo && shard.outputs.iter().any(is_change) {
+                continue;
+            }
             self.delete_when_confirmed(now, target, to, disk, shard);
         }
         if let Some(OpenReplica { replica, clean_targets: Some(targets), .. }) = self.live() {
