@@ -10,7 +10,7 @@ use super::{DemotionCause, HealthReport, LinkFault, Standing};
 /// The ends of a link, the lower id first.
 pub(super) type Ends = (NodeId, NodeId);
 
-fn ends(one: NodeId, other: NodeId) -> Ends {
+pub(super) fn ends(one: NodeId, other: NodeId) -> Ends {
     (one.min(other), one.max(other))
 }
 
@@ -66,10 +66,6 @@ impl<'a> ClusterView<'a> {
             let worst = self.faults.entry(ends(one, other)).or_insert(fault);
             *worst = fault.max(*worst);
         }
-    }
-
-    pub(super) fn has_fault_to(&self, node: NodeId) -> bool {
-        self.faults.contains_key(&ends(self.here, node))
     }
 
     /// The controller according to the others.

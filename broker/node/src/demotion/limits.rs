@@ -27,6 +27,9 @@ pub const SLOW_PROBE_MS: u64 = 350;
 /// This many slow probes within [`WINDOW_MS`] make a link slow. A single pause of either broker delays only two.
 pub const SLOW_PROBES: usize = 4;
 
+/// So do this many slow large probes in a row. If each takes seconds, no more fit into the window.
+pub const SLOW_LARGE_PROBES: usize = 3;
+
 /// For how long slow probes and late ticks count.
 pub const WINDOW_MS: u64 = 10_000;
 
@@ -42,14 +45,14 @@ pub const BLOCKED_MS: u64 = 4_000;
 /// A tick is late after this time, because other brokers then consider the shard silent.
 pub const LATE_TICK_MS: u64 = 400;
 
-/// A shard that has lost this much of [`WINDOW_MS`] to late ticks is overloaded.
-pub const OVERLOADED_MS: u64 = 1_000;
+/// A shard that has lost this much of [`WINDOW_MS`] to late ticks is overloaded. Two pauses can explain [`SLOW_PROBES`].
+pub const OVERLOADED_MS: u64 = 2 * LATE_TICK_MS;
 
-/// It is starved if it has lost this much, in at least [`STARVED_PAUSES`] pauses.
+/// It is starved if it has lost this much.
 pub const STARVED_MS: u64 = 3_000;
 
-/// One long pause, such as the migration of a virtual machine, predicts no other.
-pub const STARVED_PAUSES: usize = 3;
+/// A pause counts up to this length. One long pause, such as the migration of a virtual machine, predicts no other.
+pub const PAUSE_MS_MAX: u64 = 1_000;
 
 /// A sync that takes this many ticks explains slow commits on other brokers.
 pub const SLOW_SYNC_TICKS: u64 = 7;
@@ -66,7 +69,7 @@ pub const STEP_ASIDE_TICKS: u64 = 15;
 /// How many of Raft's ticks a withdrawn replica lets the others campaign first: 8 s, or 2 s if its leader is down.
 pub const DEFERRED_ELECTION_TICKS: usize = 80;
 
-/// How long a broker may lack a revision that another one has, if its link to the controller has a fault,
+/// How long a broker may lack a revision that another one has, if its link to the controller is broken,
 pub const STALE_MS: u64 = 1_000;
 
 /// and otherwise. It applies only what it has synced, and a slow disk alone must not reject clients.

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::limits::{NO_LARGE_PROBE_MS, SILENT_MS, SLOW_PROBE_MS, SLOW_PROBES, WINDOW_MS};
+use super::limits::{NO_LARGE_PROBE_MS, SILENT_MS, SLOW_LARGE_PROBES, SLOW_PROBE_MS, SLOW_PROBES, WINDOW_MS};
 use super::{HealthReport, LinkFault, Standing};
 
 #[derive(Debug, Default)]
@@ -14,6 +14,8 @@ pub(super) struct Link {
     large_probe_ms: u64,
     /// When the recent slow probes ended.
     slow_probes: VecDeque<u64>,
+    /// How many large probes in a row were slow.
+    slow_large_probes: usize,
     is_slow: bool,
 }
 
@@ -30,13 +32,24 @@ impl Link {
     pub(super) fn note_round_trip(&mut self, now_ms: u64, took_ms: u64, is_large: bool) {
         if is_large {
             self.large_probe_ms = now_ms;
+            self.slow_large_probes = if took_ms >= SLOW_PROBE_MS { self.slow_large_probes + 1 } else { 0 };
         }
         self.slow_probes.retain(|at_ms| now_ms - at_ms < WINDOW_MS);
         // Packet loss is random, so a slow link needs a whole window without a slow probe.
         self.is_slow &= !self.slow_probes.is_empty();
         if took_ms >= SLOW_PROBE_MS {
             self.slow_probes.push_back(now_ms);
-            self.is_slow |= self.slow_probes.len() >= SLOW_PROBES;
+            self.is_slow |=
+                self.slow_probes.len() >= SLOW_PROBES || self.slow_large_probes >= SLOW_LARGE_PROBES;
+        }
+    }
+
+    /// A broker that pauses also delays probes, which then say nothing about the network.
+    pub(super) fn excuse_overload(&mut self, is_overloaded_here: bool) {
+        if is_overloaded_here || self.report.as_ref().is_some_and(|report| report.is_overloaded) {
+            self.slow_probes.clear();
+            self.slow_large_probes = 0;
+            self.is_slow = false;
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::PeerHealth;
 
-use super::cluster_view::{ClusterView, Ends};
+use super::cluster_view::{ClusterView, Ends, ends};
 use super::limits::{BLOCKED_MS, FRESH_REPORT_MS, LASTING_MS, NO_CONTROLLER_MS, STEP_MS, WINDOW_MS};
 use super::link::Link;
 use super::quiet_period::QuietPeriod;
@@ -61,8 +61,9 @@ impl Monitor {
         assert!(!observed.peers.contains(&observed.node));
         self.history.now_ms += STEP_MS;
         self.links.retain(|node, _| observed.peers.contains(node));
+        let is_overloaded = observed.any_shard(|shard| shard.is_overloaded);
         for node in &observed.peers {
-            self.links.entry(*node).or_default();
+            self.links.entry(*node).or_default().excuse_overload(is_overloaded);
         }
         for node in &observed.older_peers {
             self.hear(*node, None);
@@ -105,7 +106,11 @@ impl History {
         let view = ClusterView::new(observed.node, links, self.now_ms, FRESH_REPORT_MS);
         let lasting = self.lasting_faults(&view);
         let is_blocked = self.has_blocked_shard(&observed.shards);
-        let is_stale = self.staleness.update(self.now_ms, observed.revision, &view) && observed.may_withdraw;
+        // A controller that has just crashed looks like a brief fault, and a slow link still delivers changes.
+        let to_controller = view.controller().and_then(|node| lasting.get(&ends(observed.node, node)));
+        let is_cut_off = to_controller.is_some_and(|fault| *fault != LinkFault::Slow);
+        let is_stale =
+            self.staleness.update(self.now_ms, observed.revision, &view, is_cut_off) && observed.may_withdraw;
         let symptom =
             if is_blocked { Some(DemotionCause::DiskHung) } else { self.symptom(observed, &view, &lasting) };
 
@@ -183,12 +188,10 @@ impl History {
         }
 
         let controller = observed.controller.or(view.controller());
-        for (&(one, other), fault) in lasting {
-            // Overloaded brokers respond to probes slowly too.
-            let is_network = *fault != LinkFault::Slow || others_keep_up;
+        for &(one, other) in lasting.keys() {
             let peer = if one == observed.node { other } else { one };
             let is_own = one == observed.node || other == observed.node;
-            if is_own && is_network && view.must_yield_to(peer, self.own, controller) {
+            if is_own && view.must_yield_to(peer, self.own, controller) {
                 return Some(DemotionCause::BrokenLink);
             }
         }
@@ -220,7 +223,8 @@ impl History {
     fn has_blocked_shard(&mut self, shards: &[Symptoms]) -> bool {
         self.shard_ticks.resize(shards.len(), (0, self.now_ms));
         for (shard, seen) in shards.iter().zip(&mut self.shard_ticks) {
-            if shard.ticks != seen.0 {
+            // A shard that is still starting has no work to give up.
+            if shard.ticks != seen.0 || shard.ticks == 0 {
                 *seen = (shard.ticks, self.now_ms);
             }
         }

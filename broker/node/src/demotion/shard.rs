@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use caudal_broker_base::ids::Index;
 
 use super::limits::{
-    EXPIRY_WAITING_TICKS, LATE_TICK_MS, OVERLOADED_MS, SLOW_SYNC_MEMORY_TICKS, STARVED_MS, STARVED_PAUSES,
+    EXPIRY_WAITING_TICKS, LATE_TICK_MS, OVERLOADED_MS, PAUSE_MS_MAX, SLOW_SYNC_MEMORY_TICKS, STARVED_MS,
     WINDOW_MS,
 };
 use super::{Symptoms, Verdict};
@@ -57,7 +57,7 @@ impl ShardDemotion {
         self.is_clock_apart = now.is_apart;
         self.pauses.retain(|(at_ms, _)| now.mono_ms.saturating_sub(*at_ms) < WINDOW_MS);
         if pause_ms >= LATE_TICK_MS {
-            self.pauses.push_back((now.mono_ms, pause_ms));
+            self.pauses.push_back((now.mono_ms, pause_ms.min(PAUSE_MS_MAX)));
         }
     }
 
@@ -83,7 +83,7 @@ impl Node {
             has_slow_syncs: ticks < state.slow_syncs_until,
             is_clock_apart: state.is_clock_apart,
             is_overloaded: lost_ms >= OVERLOADED_MS,
-            is_starved: lost_ms >= STARVED_MS && state.pauses.len() >= STARVED_PAUSES,
+            is_starved: lost_ms >= STARVED_MS,
             has_slow_commits: ticks < state.slow_commits_until,
             is_expiry_waiting: self.unconfirmed_ticks() >= EXPIRY_WAITING_TICKS,
         }

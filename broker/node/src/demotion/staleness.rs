@@ -12,7 +12,13 @@ pub(super) struct Staleness {
 
 impl Staleness {
     /// Returns whether the catalog is stale. It stays so until it has the missing revision, even if all brokers fall silent.
-    pub(super) fn update(&mut self, now_ms: u64, revision: u64, view: &ClusterView<'_>) -> bool {
+    pub(super) fn update(
+        &mut self,
+        now_ms: u64,
+        revision: u64,
+        view: &ClusterView<'_>,
+        is_cut_off: bool,
+    ) -> bool {
         if self.missing.is_some_and(|(missing, _)| revision >= missing) {
             *self = Staleness::default();
         }
@@ -23,7 +29,6 @@ impl Staleness {
                 *since_ms = now_ms;
                 continue;
             }
-            let is_cut_off = view.controller().is_some_and(|controller| view.has_fault_to(controller));
             self.is_stale |=
                 now_ms - *since_ms >= if is_cut_off { STALE_MS } else { STALE_WITH_CONTROLLER_MS };
             if self.is_stale && is_cut_off {
