@@ -75,6 +75,8 @@ pub(crate) struct Broker {
     has_ticked: bool,
     /// The journal is not maintained, so its records stay live.
     pub(crate) checkpoints_hang: bool,
+    /// Passes leave the messages between shards waiting.
+    pub(crate) holds_mail: bool,
     rounds: VecDeque<(usize, Round)>,
     paced_syncs: Vec<(usize, PacedSync)>,
     mail: VecDeque<(ShardId, ShardMessage)>,
@@ -240,6 +242,7 @@ impl Broker {
             disk,
             has_ticked: true,
             checkpoints_hang: false,
+            holds_mail: false,
             rounds: VecDeque::new(),
             paced_syncs: Vec::new(),
             mail: VecDeque::new(),
@@ -349,8 +352,8 @@ impl Broker {
         self.disk.settle()
     }
 
-    /// Passes of one shard until nothing waits for another one.
-    pub(crate) fn pass(&mut self, now: Now, number: usize) -> Result<(), Fatal> {
+    /// Hands a shard its messages from the other shards.
+    pub(crate) fn deliver_mail(&mut self, now: Now, number: usize) {
         let shard = &mut self.shards[number];
         for _ in 0..self.mail.len() {
             let Some((to, message)) = self.mail.pop_front() else { break };
@@ -360,6 +363,14 @@ impl Broker {
                 self.mail.push_back((to, message));
             }
         }
+    }
+
+    /// Passes of one shard until nothing waits for another one.
+    pub(crate) fn pass(&mut self, now: Now, number: usize) -> Result<(), Fatal> {
+        if !self.holds_mail {
+            self.deliver_mail(now, number);
+        }
+        let shard = &mut self.shards[number];
         for read in std::mem::take(&mut self.reads) {
             if shard_of(read.partition, self.profile.shards).0 as usize == number {
                 shard.handle(now, read.run());

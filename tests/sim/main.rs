@@ -12,6 +12,7 @@ mod clocks;
 mod compaction;
 mod coordinators;
 mod coverage;
+mod degraded;
 mod followers;
 mod frames;
 mod hosts;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use caudal_broker::ids::NodeId;
+use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::node::Input;
 use caudal_broker::runtime::shard::ShardInput;
 use caudal_proto::peer;
@@ -21,6 +21,17 @@ pub(crate) enum Letter {
 }
 
 impl Letter {
+    /// The partition whose shard receives it.
+    pub(crate) fn partition(&self) -> PartitionId {
+        match self {
+            Letter::Message(message) => {
+                PartitionId::of_fields(&message.topic_id, message.partition).expect("a valid id")
+            }
+            Letter::Beat(beat) => PartitionId::of_beat(beat),
+            Letter::Statuses(_) | Letter::Pulse => PartitionId::CONTROL,
+        }
+    }
+
     /// What it is to a shard; a pulse is none of its business.
     pub(crate) fn input(self, from: NodeId) -> Option<ShardInput> {
         Some(match self {

@@ -22,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const TWO_HOURS: u64 = 7200;
 
 /// Runs the seeds of `CAUDAL_SEEDS`, or so many in the short and in the full form. Returns their number.
-fn for_each_seed(counts: (u64, u64), mut run: impl FnMut(u64)) -> usize {
+pub(crate) fn for_each_seed(counts: (u64, u64), mut run: impl FnMut(u64)) -> usize {
     let seeds = crate::seeds(&crate::Plan { seeds: counts, ..crate::THREE });
     let failed: Vec<u64> =
         seeds.clone().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();

@@ -1,12 +1,12 @@
 //! Transactions: seeded random runs, and scenes for the rules that chance seldom tests (`docs/internals/transactions.md`).
 
 pub(crate) mod chaos;
-mod client;
+pub(crate) mod client;
 pub(crate) mod cluster;
 mod healing;
 mod ledger;
 mod scenes;
-mod session;
+pub(crate) mod session;
 
 use std::collections::BTreeMap;
 

@@ -76,6 +76,9 @@ pub(crate) struct World {
     /// Idle partitions rest, as they do on a broker with thousands.
     pub(crate) rests: bool,
     pub(crate) follower_fetching: bool,
+    /// Whether outputs are hashed for the digest.
+    pub(crate) traced: bool,
+    pub(crate) snapshot_entries: u64,
     /// The record that followers have served at each offset.
     pub(crate) served_by_followers: BTreeMap<(Partition, i64), RecordId>,
     pub(crate) steps: u64,
@@ -154,6 +157,8 @@ impl World {
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
             rests: seed % 3 == 2,
             follower_fetching: FOLLOWER_SEEDS.iter().any(|seeds| seeds.contains(&seed)),
+            traced: true,
+            snapshot_entries: 6,
             served_by_followers: BTreeMap::new(),
             steps: 0,
             ticks: 0,
@@ -200,6 +205,14 @@ impl World {
         self.network.faulty = true;
     }
 
+    pub(crate) fn replication_factor(&self) -> usize {
+        match self.founders {
+            2 => 1,
+            all if self.seed.is_multiple_of(5) => all,
+            all => all.min(3),
+        }
+    }
+
     fn create_topic(&mut self) {
         let mut configs = BTreeMap::from([
             ("segment.bytes".to_owned(), (1024 * 1024).to_string()),
@@ -211,9 +224,7 @@ impl World {
             id: topic(),
             name: "t".into(),
             partitions: Some(PARTITIONS),
-            replicas: Some(
-                if self.seed.is_multiple_of(5) { self.founders } else { self.founders.min(3) } as i32
-            ),
+            replicas: Some(self.replication_factor() as i32),
             chosen: vec![],
             configs,
         };

@@ -23,16 +23,6 @@ pub(super) struct Links {
     pub(super) have_changed: bool,
 }
 
-fn partition_of(letter: &Letter) -> PartitionId {
-    match letter {
-        Letter::Message(message) => {
-            PartitionId::of_fields(&message.topic_id, message.partition).expect("a valid id")
-        }
-        Letter::Beat(beat) => PartitionId::of_beat(beat),
-        Letter::Statuses(_) | Letter::Pulse => PartitionId::CONTROL,
-    }
-}
-
 impl Cluster {
     fn reaches(&self, from: usize, to: NodeId) -> bool {
         let is_connected = |at: usize| self.hosts[at].isolated_until <= self.ticks;
@@ -81,7 +71,7 @@ impl Cluster {
     fn send(&mut self, at: usize, to: NodeId, letter: Letter) {
         if !self.reaches(at, to) {
             if let Letter::Message(message) = &letter {
-                let (partition, replica) = (partition_of(&letter), ReplicaId(message.to));
+                let (partition, replica) = (letter.partition(), ReplicaId(message.to));
                 self.input(at, partition, ShardInput::Machine(Input::Dropped { partition, replica }));
             }
             return;
@@ -105,7 +95,7 @@ impl Cluster {
         while let Some(due) = self.links.in_flight.first_entry().filter(|due| *due.key() <= self.ticks) {
             for (from, to, letter) in due.remove() {
                 let Some(&at) = self.running.get(&to) else { continue };
-                let id = partition_of(&letter);
+                let id = letter.partition();
                 let is_withheld = self.hosts[at].stale_until > self.ticks && id == PartitionId::CONTROL;
                 if !is_withheld && let Some(input) = letter.input(from) {
                     self.input(at, id, input);

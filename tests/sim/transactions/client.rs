@@ -192,7 +192,7 @@ impl Client {
     }
 }
 
-pub(super) fn is_retriable(refusal: &Refusal) -> bool {
+pub(crate) fn is_retriable(refusal: &Refusal) -> bool {
     use TransactionRefusal::{Concurrent, CoordinatorUnavailable, StaleConnection};
     is_passing(refusal)
         || matches!(

@@ -23,11 +23,11 @@ use crate::tiering::tiers::Tiers;
 use crate::world::World;
 use crate::writer::records_of;
 
-pub(super) type Response = Result<TransactionReply, Refusal>;
+pub(crate) type Response = Result<TransactionReply, Refusal>;
 
 pub(crate) struct Cluster {
     pub(crate) world: World,
-    pub(super) ledger: Ledger,
+    pub(crate) ledger: Ledger,
     pub(crate) counts: BTreeMap<&'static str, u64>,
     /// Every message about a transaction that was sent to another broker, even if it was lost.
     pub(super) messages: Rc<RefCell<Vec<peer::Message>>>,
@@ -149,7 +149,7 @@ impl Cluster {
     }
 
     /// A batch of new records for a session's transaction. Without a key, each record has its own.
-    pub(super) fn batch(
+    pub(crate) fn batch(
         &mut self,
         session: &mut Session,
         partition: PartitionId,
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     /// Takes the response to a request of a transaction, if it has arrived, and notes what it says.
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         slot: &Slot,
         transaction: usize,

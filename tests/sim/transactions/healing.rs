@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     /// Everything must settle without a restart, and again after all brokers have crashed.
-    pub(super) fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.world.network.faulty = false;
         self.world.resume();
         self.lose(|_| false);

@@ -18,7 +18,7 @@ struct Transaction {
 }
 
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     transactions: Vec<Transaction>,
     /// The transaction of each record, and its place once that is known.
     records: BTreeMap<RecordId, (usize, Option<(PartitionId, i64)>)>,
@@ -27,17 +27,17 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) fn begin(&mut self) -> usize {
+    pub(crate) fn begin(&mut self) -> usize {
         self.transactions.push(Transaction::default());
         self.transactions.len() - 1
     }
 
-    pub(super) fn sent(&mut self, transaction: usize, record: RecordId) {
+    pub(crate) fn sent(&mut self, transaction: usize, record: RecordId) {
         self.records.insert(record, (transaction, None));
     }
 
     /// A producer or a reader learns where a record is.
-    pub(super) fn placed(&mut self, record: RecordId, place: (PartitionId, i64)) {
+    pub(crate) fn placed(&mut self, record: RecordId, place: (PartitionId, i64)) {
         let Some((_, known)) = self.records.get_mut(&record) else { return };
         if *known.get_or_insert(place) != place || *self.places.entry(place).or_insert(record) != record {
             self.wrong.push(format!(
@@ -50,11 +50,11 @@ impl Ledger {
         self.transactions[transaction].pending_in = Some(group);
     }
 
-    pub(super) fn wants_commit(&mut self, transaction: usize) {
+    pub(crate) fn wants_commit(&mut self, transaction: usize) {
         self.transactions[transaction].wants_commit = true;
     }
 
-    pub(super) fn evidence(&mut self, number: usize, is_committed: bool, what: impl Fn() -> String) {
+    pub(crate) fn evidence(&mut self, number: usize, is_committed: bool, what: impl Fn() -> String) {
         let transaction = &mut self.transactions[number];
         let (outcome, first) = transaction.outcome.get_or_insert_with(|| (is_committed, what()));
         if is_committed && !transaction.wants_commit {

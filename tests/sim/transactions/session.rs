@@ -15,7 +15,7 @@ use crate::broker::GROUP_PARTITIONS;
 use crate::world::partition_id;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Style {
+pub(crate) enum Style {
     /// KIP-890: partitions join by themselves, and every end raises the epoch.
     New,
     /// Adds its partitions, and keeps its epoch.
@@ -25,7 +25,7 @@ pub(super) enum Style {
 }
 
 #[derive(Clone)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Coordinator(TransactionRequest),
     /// The group, and the transaction that the offset belongs to.
     Offsets(usize, usize, TransactionRequest),
@@ -33,36 +33,36 @@ pub(super) enum Request {
 }
 
 /// A request, and the partition whose leader it is for.
-pub(super) type Addressed = (PartitionId, Request);
+pub(crate) type Addressed = (PartitionId, Request);
 
-pub(super) fn group_name(group: usize) -> GroupName {
+pub(crate) fn group_name(group: usize) -> GroupName {
     GroupName::new(&format!("group-{group}")).expect("a name")
 }
 
-pub(super) fn group_home(group: usize) -> PartitionId {
+pub(crate) fn group_home(group: usize) -> PartitionId {
     PartitionId { topic: TopicId::GROUPS, partition: group as i32 % GROUP_PARTITIONS }
 }
 
 #[derive(Clone)]
-pub(super) struct Session {
+pub(crate) struct Session {
     pub(super) id: Arc<str>,
     pub(super) style: Style,
-    pub(super) producer: Option<Producer>,
+    pub(crate) producer: Option<Producer>,
     /// Its current transaction in the ledger.
-    pub(super) transaction: usize,
+    pub(crate) transaction: usize,
     sequences: BTreeMap<PartitionId, i32>,
 }
 
 impl Session {
-    pub(super) fn new(id: &str, style: Style) -> Session {
+    pub(crate) fn new(id: &str, style: Style) -> Session {
         Session { id: id.into(), style, producer: None, transaction: 0, sequences: BTreeMap::new() }
     }
 
-    pub(super) fn home(&self) -> PartitionId {
+    pub(crate) fn home(&self) -> PartitionId {
         group_home(crc32fast::hash(self.id.as_bytes()) as usize % GROUP_PARTITIONS as usize)
     }
 
-    pub(super) fn continue_as(&mut self, producer: Producer) {
+    pub(crate) fn continue_as(&mut self, producer: Producer) {
         if self.producer.replace(producer) != Some(producer) {
             self.sequences.clear();
         }
@@ -72,7 +72,7 @@ impl Session {
         (Arc::clone(&self.id), self.producer.expect("an initialized producer"))
     }
 
-    pub(super) fn init(&self, timeout_ms: u32) -> Addressed {
+    pub(crate) fn init(&self, timeout_ms: u32) -> Addressed {
         let request =
             TransactionRequest::Init { id: Arc::clone(&self.id), timeout_ms, current: self.producer };
         (self.home(), Request::Coordinator(request))
@@ -86,13 +86,13 @@ impl Session {
         )
     }
 
-    pub(super) fn end(&self, commit: bool) -> Addressed {
+    pub(crate) fn end(&self, commit: bool) -> Addressed {
         let ((id, producer), accepted_micros) = (self.identity(), (self.style != Style::New).then_some(0));
         (self.home(), Request::Coordinator(TransactionRequest::End { id, producer, commit, accepted_micros }))
     }
 
     /// Each transaction commits an offset for a partition of its own, which has the transaction's number in the ledger.
-    pub(super) fn offsets(&self, group: usize) -> Addressed {
+    pub(crate) fn offsets(&self, group: usize) -> Addressed {
         let ((id, producer), partition) = (self.identity(), partition_id(self.transaction as u32));
         let offsets = vec![NewOffset { partition, offset: Offset(1), leader_epoch: -1, metadata: "".into() }];
         let commit = Commit { group: group_name(group), member: None, offsets };
