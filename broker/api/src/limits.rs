@@ -249,9 +249,6 @@ pub const QUERY_MS: u64 = 3_000;
 /// Partitions whose log ends are cached for commits, at 32 bytes each. Those of further partitions are asked for again.
 pub const GROUP_ENDS_KNOWN_MAX: usize = 200_000;
 
-/// How long connecting to the leader that a request is forwarded to may take.
-pub const FORWARD_CONNECT_MS: u64 = 1_000;
-
 /// How long the controller may take to confirm that a topic does not exist.
 pub const CONFIRM_MISSING_MS: u64 = 2_000;
 

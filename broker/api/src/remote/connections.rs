@@ -8,13 +8,12 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::peers::dial;
-use caudal_broker_runtime::tls::{Mode, Stream, Tls};
+use caudal_broker_runtime::tls::{Stream, Tls};
 use caudal_broker_state::Member;
 use caudal_proto::authority::AuthorityHash;
 use caudal_proto::methods;
@@ -30,7 +29,7 @@ use tonic::{Code, ConnectError, Status, TimeoutExpired};
 use super::is_read;
 use crate::Boxed;
 use crate::errors::Failed;
-use crate::limits::{CALLS_PER_CONNECTION_MAX, FORWARD_CONNECT_MS, GRPC_MESSAGE_BYTES_MAX};
+use crate::limits::{CALLS_PER_CONNECTION_MAX, GRPC_MESSAGE_BYTES_MAX};
 
 /// A connection is opened by its first call, and runs on that call's thread.
 pub(crate) struct Connections {
@@ -114,12 +113,10 @@ impl Connections {
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| Refusal::Internal { why: format!("invalid address {address:?}: {error}") })?;
-        let channel = Arc::new(match self.tls.mode() {
-            Mode::Open => endpoint.connect_timeout(Duration::from_millis(FORWARD_CONNECT_MS)).connect_lazy(),
-            Mode::Optional | Mode::Required => {
-                endpoint.connect_with_connector_lazy(Connector(Arc::clone(&self.tls), member.clone()))
-            }
-        });
+        // Also without TLS: only its socket options close a connection whose link is cut. Otherwise, calls would wait for TCP's
+        // next retransmission long after the link has recovered.
+        let connector = Connector(Arc::clone(&self.tls), member.clone());
+        let channel = Arc::new(endpoint.connect_with_connector_lazy(connector));
         pool.channels.push(Arc::clone(&channel));
         Ok(channel)
     }
