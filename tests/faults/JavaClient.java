@@ -1,6 +1,7 @@
 // The unmodified Java client as a process of fault scripts: see kafka_clients.py.
 //
 //     JavaClient produce ADDRESSES TOPIC
+//     JavaClient new-producers TOPIC
 //     JavaClient consume ADDRESSES TOPIC GROUP NUMBER PROTOCOL [ASSIGNOR]
 
 import java.io.BufferedReader;
@@ -30,6 +31,8 @@ public class JavaClient {
     public static void main(String[] words) throws Exception {
         if (words[0].equals("produce")) {
             produce(words[1], words[2]);
+        } else if (words[0].equals("new-producers")) {
+            newProducers(words[1]);
         } else {
             consume(words);
         }
@@ -66,6 +69,21 @@ public class JavaClient {
         }
     }
 
+    /** For each line `ADDRESSES VALUE`, a new producer writes the value to every partition. That saves the start of a JVM. */
+    static void newProducers(String topic) throws Exception {
+        var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        for (String line = input.readLine(); line != null; line = input.readLine()) {
+            String[] words = line.split(" ");
+            Map<String, Object> settings = Map.of("bootstrap.servers", words[0]);
+            try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+                for (var partition : producer.partitionsFor(topic)) {
+                    producer.send(new ProducerRecord<>(topic, partition.partition(), null, words[1])).get();
+                }
+            }
+            write("ok\n");
+        }
+    }
+
     /** Writes down what it handles, then commits it. */
     static void consume(String[] words) throws Exception {
         Map<String, Object> settings = new HashMap<>(Map.of(
@@ -75,7 +93,7 @@ public class JavaClient {
                 "client.id", "java-" + words[4],
                 "enable.auto.commit", "false",
                 "auto.offset.reset", "earliest"));
-        if (words[5].equals("classic")) {
+        if (words.length > 6) {
             settings.put("session.timeout.ms", "10000");
             settings.put("partition.assignment.strategy", words[6]);
         }

@@ -10,6 +10,8 @@ JSON object of rules, which replace all before:
   out, in   what is dropped on its way from, or to, the host: "all", or a list of the others' IPv4 addresses
   loss      the part of the frames that vanish          double   the part that comes twice
   delay     seconds                                     jitter   seconds more, drawn for each frame: they overtake
+  mtu       `out` and `in` drop only the packets that are larger than this
+  rate      the bytes per second that the host can send; frames that would wait for more than a second are dropped
 The answer is a line of JSON: how many frames were dropped since the line before. It ends with stdin.
 """
 
@@ -30,6 +32,8 @@ _NEW_NET = 0x40000000  # CLONE_NEWNET
 _SET_IFF, _TAP, _NO_PACKET_INFO = 0x400454CA, 0x0002, 0x1000
 _IPV4 = b"\x08\x00"
 FRAMES_AT_ONCE = 64
+ETHERNET_HEADER_BYTES = 14
+QUEUE_SECONDS = 1
 
 
 def tap(name):
@@ -48,6 +52,7 @@ class Cable:
         self.ends = {host: (switch, "out", 30), switch: (host, "in", 26)}
         self.rules, self.dropped = {}, 0
         self.late, self.count = [], 0
+        self.busy_until = 0
 
     def obey(self, line):
         rules = json.loads(line)
@@ -59,12 +64,22 @@ class Cable:
         return json.dumps(answer)
 
     def is_lost(self, frame, way, far):
-        cut = self.rules.get(way, ())
+        cut = self.rules.get(way, ()) if len(frame) - ETHERNET_HEADER_BYTES > self.rules.get("mtu", 0) else ()
         if cut == "all":
             return True
         if cut and frame[12:14] == _IPV4 and frame[far : far + 4] in cut:
             return True
         return "loss" in self.rules and random.random() < self.rules["loss"]
+
+    def enqueue(self, frame, way):
+        """The seconds until a throttled uplink has sent the frame; `None` if its queue is full."""
+        if way != "out" or "rate" not in self.rules:
+            return 0
+        now = time.monotonic()
+        if self.busy_until - now > QUEUE_SECONDS:
+            return None
+        self.busy_until = max(now, self.busy_until) + len(frame) / self.rules["rate"]
+        return self.busy_until - now
 
     def take(self, end):
         """Carries what waits at an end, up to a limit."""
@@ -74,11 +89,11 @@ class Cable:
                 frame = os.read(end, 65536)
             except BlockingIOError:
                 return
-            if self.is_lost(frame, way, far):
+            if self.is_lost(frame, way, far) or (queued := self.enqueue(frame, way)) is None:
                 self.dropped += 1
                 continue
             for _ in range(2 if random.random() < self.rules.get("double", 0) else 1):
-                delay = self.rules.get("delay", 0) + random.random() * self.rules.get("jitter", 0)
+                delay = queued + self.rules.get("delay", 0) + random.random() * self.rules.get("jitter", 0)
                 if delay:
                     self.count += 1
                     heapq.heappush(self.late, (time.monotonic() + delay, self.count, other, frame))

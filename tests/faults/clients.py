@@ -3,6 +3,7 @@
 The history is the format of `tests/harness/history_text.rs`; the binary `check-history` checks it.
 """
 
+import itertools
 import math
 import random
 import signal
@@ -54,12 +55,14 @@ class Producer:
     """`caudal produce`, fed with values that tell themselves apart and carry their own checksum, each for one of its
     partitions."""
 
-    numbers = 0
+    numbers = itertools.count(1)
+    PADDINGS = (0, 10, 100, 100, 1000)
 
     def __init__(self, broker, history, partitions, per_second, timeout, options=(), records=math.inf):
-        Producer.numbers += 1
-        self.number, self.history, self.partitions, self.per_second = Producer.numbers, history, partitions, per_second
+        self.number, self.history, self.partitions, self.per_second = next(Producer.numbers), history, partitions, per_second
         self.acked, self.stopping, self.records_max = 0, False, records
+        # The values that were sent, but not yet acknowledged.
+        self.pending = set()
         # Between which moments nothing was acknowledged, where that took long.
         self.silences, self.heard = [], time.monotonic()
         pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -75,16 +78,17 @@ class Producer:
 
     def _record(self, place):
         """A partition and a value."""
-        partition, pad = random.choice(self.partitions), "x" * random.choice((0, 10, 100, 100, 1000))
+        partition, pad = random.choice(self.partitions), "x" * random.choice(self.PADDINGS)
         text = f"{self.number}-{partition}-{place}-{pad}"
         return f"{partition}\t{text}-{zlib.crc32(text.encode()):08x}\n"
 
     def _feed(self):
-        place, step = 0, 0.01
+        place, step = 0, max(0.01, 1 / self.per_second)
         try:
             while not self.stopping and place < self.records_max:
                 records = [self._record(place + n) for n in range(max(1, int(self.per_second * step)))]
                 place += len(records)
+                self.pending.update(record.split()[-1].encode() for record in records)
                 self.history.add("".join(f"send\t{self.number}\t{record}" for record in records).encode())
                 self.child.stdin.write("".join(records).encode())
                 self.child.stdin.flush()
@@ -98,6 +102,7 @@ class Producer:
             if line.endswith(b"\n"):  # a killed process may leave half a line
                 self.history.add(b"ack\t" + line)
                 self.acked += 1
+                self.pending.discard(line.split()[-1])
                 now = time.monotonic()
                 if now - self.heard > SILENCE:
                     self.silences.append((self.heard, now))

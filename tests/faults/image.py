@@ -1,5 +1,6 @@
 """File systems to break, on a loop device, in a scratch folder: ext4, or another one. Needs root and Linux."""
 
+import contextlib
 import fcntl
 import os
 import re
@@ -129,6 +130,17 @@ class Image:
 
     def _mount(self):
         run("mount", "-o", self.options, self.loop, self.mount)
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """Blocks all writes. A separate process thaws the image when its input ends, even if this script is killed."""
+        if not os.path.ismount(self.mount):
+            raise RuntimeError(f"{self.mount} is not mounted, so fsfreeze would freeze the machine's own file system")
+        script = 'trap "" HUP INT PIPE TERM; fsfreeze --freeze "$0" || exit; echo frozen; read -r _; fsfreeze --unfreeze "$0"'
+        with subprocess.Popen(["sh", "-c", script, self.mount], stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+            if shell.stdout.readline() != b"frozen\n":
+                raise RuntimeError(f"cannot freeze {self.mount}")
+            yield
 
     def cut_power(self):
         fd = os.open(self.mount, os.O_RDONLY)

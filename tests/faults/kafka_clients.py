@@ -8,6 +8,7 @@ all brokers. Nothing acknowledged may be lost, nothing may be there twice, and e
 member was killed before it had committed. Needs a JDK and Maven, and no root.
 """
 
+import functools
 import itertools
 import os
 import random
@@ -36,6 +37,7 @@ def unusable():
     return f"needs {' and '.join(missing)}" if missing else None
 
 
+@functools.cache
 def fetched():
     """How to start each client. Fetched once, and kept with what Cargo builds."""
     target = os.path.abspath(os.environ.get("CARGO_TARGET_DIR", os.path.join(ROOT, "target")))

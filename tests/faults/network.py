@@ -25,7 +25,7 @@ def unusable():
     """Why namespaces cannot be used here, or nothing."""
     if os.geteuid() != 0:
         return "needs root"
-    for tool in ("ip", "nsenter", "unshare"):
+    for tool in ("ip", "ss", "nsenter", "unshare"):
         if shutil.which(tool) is None:
             return f"needs {tool}"
     try:

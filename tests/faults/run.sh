@@ -52,5 +52,6 @@ fault tls tls
 fault kafka_clients kafka_clients "${rounds:-1}"
 fault wipes kafka_clients "${rounds:-1}"
 fault isolated isolated "${rounds:-1}"
+fault degraded degraded
 # It builds brokers of earlier releases.
 if [ ${#wanted[@]} -gt 0 ]; then fault upgrade upgrade "${rounds:-1}"; fi

@@ -32,7 +32,7 @@ class Writer:
     def _run(self):
         try:
             while not (self.stopping or self.is_zombie):
-                if self._call("init", self.name, TIMEOUT_MS):
+                if self._call("init", self.name, self.load.timeout_ms):
                     self._write(f"series{next(self.load.series)}")
         except Broken as failure:
             self.failure = failure
@@ -45,6 +45,7 @@ class Writer:
 
     def _write(self, series):
         for number in itertools.count():
+            time.sleep(self.load.pause)
             partitions = self.rng.sample(range(PARTITIONS), 2) + self.rng.choices(range(PARTITIONS), k=self.rng.randrange(5))
             if self.stopping or not self._transact(Transaction(series, number, partitions, self.rng.random() < OFFSET_SHARE)):
                 return
@@ -53,9 +54,9 @@ class Writer:
         self.load.transactions.append(transaction)
         # In two rounds, so that some batches find their transaction open and others open it.
         values = transaction.values
-        steps = [("begin",), *(("send", TOPIC, *part) for part in (values[:3], values[3:]) if part)]
+        steps = [("begin",), *(("send", self.load.topic, *part) for part in (values[:3], values[3:]) if part)]
         if transaction.has_offset:
-            steps.append(("offset", transaction.series, TOPIC, transaction.number))
+            steps.append(("offset", transaction.series, self.load.topic, transaction.number))
         if not all(self._call(*step) for step in steps):
             return False
         if self.rng.random() < ABORT_SHARE:
@@ -80,7 +81,8 @@ class Writer:
 
 
 class Load:
-    def __init__(self, commands, folder, each):
+    def __init__(self, commands, folder, each, topic=TOPIC, timeout_ms=TIMEOUT_MS, pause=0):
+        self.topic, self.timeout_ms, self.pause = topic, timeout_ms, pause
         self.commands, self.folder = commands, folder
         self.transactions, self.errors, self.series, self.names = [], [], itertools.count(), itertools.count()
         self.writers = [self.start(client) for client in commands for _ in range(each)]
