@@ -215,6 +215,7 @@ part_packages() {
     need mount mount
     need ip iproute2
     need strace strace
+    need openssl openssl
     need javac default-jdk-headless
     need mvn maven
     need node nodejs
