@@ -27,6 +27,9 @@ pub const SLOW_PROBE_MS: u64 = 350;
 /// This many slow probes within [`WINDOW_MS`] make a link slow. A single pause of either broker delays only two.
 pub const SLOW_PROBES: usize = 4;
 
+/// Fewer suffice if most links of a broker have them. It is then the common cause, and must be named before a healthy peer is.
+pub const SHARED_SLOW_PROBES: usize = 2;
+
 /// So do this many slow large probes in a row. If each takes seconds, no more fit into the window.
 pub const SLOW_LARGE_PROBES: usize = 3;
 

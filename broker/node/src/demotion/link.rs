@@ -1,8 +1,13 @@
 //! Judges the link to one other broker by its probes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use super::limits::{NO_LARGE_PROBE_MS, SILENT_MS, SLOW_LARGE_PROBES, SLOW_PROBE_MS, SLOW_PROBES, WINDOW_MS};
+use caudal_broker_base::ids::NodeId;
+
+use super::limits::{
+    NO_LARGE_PROBE_MS, SHARED_SLOW_PROBES, SILENT_MS, SLOW_LARGE_PROBES, SLOW_PROBE_MS, SLOW_PROBES,
+    WINDOW_MS,
+};
 use super::{HealthReport, LinkFault, Standing};
 
 #[derive(Debug, Default)]
@@ -73,5 +78,48 @@ impl Link {
 
     fn is_silent(&self, now_ms: u64) -> bool {
         self.heard_ms.is_none_or(|heard_ms| now_ms - heard_ms > SILENT_MS)
+    }
+}
+
+/// Adds up the evidence of all links, so that packet loss on this broker's own interface is noticed sooner.
+pub(super) fn combine_slow_probes(links: &mut BTreeMap<NodeId, Link>, now_ms: u64) {
+    let count = links.len();
+    let mut suspects = Vec::new();
+    let mut total = 0;
+    for link in links.values_mut() {
+        let recent = link.slow_probes.iter().filter(|at_ms| now_ms - **at_ms < WINDOW_MS).count();
+        if recent >= SHARED_SLOW_PROBES {
+            total += recent;
+            suspects.push(link);
+        }
+    }
+    // A single interruption delays one probe of each size on every link.
+    if suspects.len() > 1 && 2 * suspects.len() > count && total > SHARED_SLOW_PROBES * suspects.len() {
+        suspects.into_iter().for_each(|link| link.is_slow = true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_delays_on_most_links_make_them_slow_together() {
+        for (delays, expected) in
+            [(&[3, 2][..], 2), (&[2, 2], 0), (&[3, 1], 0), (&[3], 0), (&[3, 3, 0, 0], 0)]
+        {
+            let mut links = BTreeMap::<NodeId, Link>::new();
+            for (node, count) in (1..).zip(delays) {
+                let link = links.entry(NodeId(node)).or_default();
+                link.hear(0, Some(HealthReport::default()));
+                (0..*count).for_each(|_| link.note_round_trip(0, SLOW_PROBE_MS, false));
+            }
+            combine_slow_probes(&mut links, 0);
+            assert_eq!(
+                links.values().filter(|link| link.fault(0) == LinkFault::Slow).count(),
+                expected,
+                "{delays:?}"
+            );
+        }
     }
 }

@@ -7,7 +7,7 @@ use caudal_proto::peer::PeerHealth;
 
 use super::cluster_view::{ClusterView, Ends, ends};
 use super::limits::{BLOCKED_MS, FRESH_REPORT_MS, LASTING_MS, NO_CONTROLLER_MS, STEP_MS, WINDOW_MS};
-use super::link::Link;
+use super::link::{Link, combine_slow_probes};
 use super::quiet_period::QuietPeriod;
 use super::staleness::Staleness;
 use super::{Assessment, DemotionCause, HealthReport, LinkFault, Observation, Standing, Symptoms, Verdict};
@@ -65,6 +65,7 @@ impl Monitor {
         for node in &observed.peers {
             self.links.entry(*node).or_default().excuse_overload(is_overloaded);
         }
+        combine_slow_probes(&mut self.links, self.history.now_ms);
         for node in &observed.older_peers {
             self.hear(*node, None);
         }
