@@ -104,15 +104,28 @@ fn a_second_failure_brings_a_withdrawn_broker_back() {
 
 #[test]
 fn a_recovering_broker_takes_over_from_one_that_fails() {
+    for second in [Fault::DropsLarge(0), Fault::Frozen(0, None)] {
+        let mut sim = Simulation::new(SEED, 3, &[]);
+        sim.inject(Fault::DropsLarge(2));
+        sim.until("it withdraws", 10, |sim| sim.withdrawn() == [2]);
+        sim.end_faults();
+        sim.until("its symptom ends", 10, |sim| sim.assessment(2).own.is_recovering);
+        sim.start_clients();
+        sim.inject(second);
+        assert_eq!(sim.find_stall(4), None, "{second:?}");
+        assert_eq!(sim.withdrawn(), [0], "{second:?}");
+    }
+}
+
+#[test]
+fn a_recovering_broker_takes_over_from_a_starved_one() {
     let mut sim = Simulation::new(SEED, 3, &[]);
     sim.inject(Fault::DropsLarge(2));
     sim.until("it withdraws", 10, |sim| sim.withdrawn() == [2]);
     sim.end_faults();
     sim.until("its symptom ends", 10, |sim| sim.assessment(2).own.is_recovering);
-    sim.start_clients();
-    sim.inject(Fault::DropsLarge(0));
-    assert_eq!(sim.find_stall(4), None);
-    assert_eq!(sim.withdrawn(), [0]);
+    sim.inject(Fault::Starved(0));
+    sim.until("they change places", 15, |sim| sim.withdrawn() == [0]);
 }
 
 #[test]

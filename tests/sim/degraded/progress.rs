@@ -177,3 +177,10 @@ fn a_withdrawn_broker_stays_away_while_it_misses_reports() {
     sim.run(5);
     assert_eq!(sim.withdrawn(), [0]);
 }
+
+#[test]
+fn a_single_link_whose_large_probes_take_seconds_is_slow() {
+    let mut sim = Simulation::new(SEED, 2, &[]);
+    sim.inject(Fault::Throttled(0));
+    sim.until("the link is named", 15, |sim| sim.assessment(0).links.values().eq([&LinkFault::Slow]));
+}
