@@ -1,4 +1,5 @@
 //! A cluster with lasting faults, and the passage of time. It prints a journal, which a failed test shows.
+#![expect(clippy::print_stdout, reason = "a failed test shows the events of its run")]
 
 use std::collections::{BTreeMap, BTreeSet};
 
