@@ -1,9 +1,12 @@
 //! `InitProducerId`: gives ids to idempotent and transactional producers.
 
+use std::time::Duration;
+
 use caudal_kafka::messages::init_producer_id::{Request, Response};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1::Reason;
 
+use super::limits::COORDINATOR_POLL_MS;
 use super::{Kafka, codes, transactions};
 
 /// A producer without a transactional id gets a new producer id every time.
@@ -13,16 +16,28 @@ pub(super) async fn init(kafka: &Kafka, header: &RequestHeader, request: Request
         Some(id) => {
             transactions::coordinator::init(kafka, header, id, &request).await.map(|it| (it.id, it.epoch))
         }
-        None if kafka.context.redirects_clients() => {
-            // Waiting for a controller that this broker may not reach would keep the client here.
-            kafka.redirect_if_demoted();
-            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
-        }
-        None => kafka.context.init_producer(None).await.map_err(|failed| code(failed.error().reason())),
+        None => new_id(kafka).await,
     };
     match producer {
         Ok((producer_id, producer_epoch)) => Response { producer_id, producer_epoch, ..Response::default() },
         Err(code) => refused(code),
+    }
+}
+
+/// Waiting for a controller that a demoted broker may not reach would keep the client there.
+async fn new_id(kafka: &Kafka) -> Result<(i64, i16), ErrorCode> {
+    let demoted = async {
+        while !kafka.context.redirects_clients() {
+            tokio::time::sleep(Duration::from_millis(COORDINATOR_POLL_MS)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = demoted => {
+            kafka.redirect_if_demoted();
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        }
+        producer = kafka.context.init_producer(None) => producer.map_err(|failed| code(failed.error().reason())),
     }
 }
 
