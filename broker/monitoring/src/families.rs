@@ -81,6 +81,7 @@ families! {
     NODES Gauge "caudal_nodes" "Brokers in the cluster";
     NODE_UP Gauge "caudal_node_up" "1 if this broker receives messages from the other broker";
     DEMOTED Gauge "caudal_demoted" "1 if this broker is demoted for this reason, including the quiet period afterwards";
+    DEMOTED_PEERS Gauge "caudal_demoted_peers" "Other brokers that are demoted for this reason, and may not respond to a scrape";
     FAULTY_LINKS Gauge "caudal_faulty_links" "Broken or slow links between running brokers, as far as this broker knows";
     CONTROL_LEADER Gauge "caudal_control_leader" "1 if this broker is the controller (the leader of the control partition)";
     REPLICAS Gauge "caudal_replicas" "Local replicas by state: live, opening or closed";

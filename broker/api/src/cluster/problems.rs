@@ -23,7 +23,7 @@ impl RequestContext {
         let mut response = here(self);
         if self.views.leads_control() {
             let status = stats.iter().find_map(|shard| shard.balancer.clone()).unwrap_or_default();
-            waits::report(self.node(), &self.views.catalog(), &status, &mut response);
+            waits::report(self.node(), &self.views, &status, &mut response);
             response.warnings.extend(single_voter(self));
         }
         if !own {

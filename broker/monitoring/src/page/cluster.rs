@@ -25,6 +25,9 @@ pub(super) fn write(broker: &RunningBroker, stats: &[ShardStats], writer: &mut W
     let assessment = views.demotion.assessment();
     let causes = CAUSES.iter().map(|(cause, name, _)| (*name, f64::from(*cause == assessment.own.cause())));
     labelled(writer, &f::DEMOTED, "reason", &causes.collect())?;
+    let count = |cause| assessment.others.values().filter(|it| it.cause() == cause).count() as f64;
+    let causes = CAUSES.iter().map(|(cause, name, _)| (*name, count(*cause)));
+    labelled(writer, &f::DEMOTED_PEERS, "reason", &causes.collect())?;
     writer.one(&f::FAULTY_LINKS, assessment.links.len() as f64)?;
     writer.one(&f::CONTROL_LEADER, f64::from(u8::from(views.leads_control())))?;
     // An isolated broker would count every partition of the others.

@@ -51,7 +51,11 @@ impl RequestContext {
             moves: status.moves.iter().filter_map(|it| describe_move(&catalog, it)).collect(),
             queued_moves: status.queued_moves,
             remaining_bytes: status.remaining_bytes(),
-            waits: status.waits.iter().map(|wait| waits::describe(&catalog, &status, wait)).collect(),
+            waits: status
+                .waits
+                .iter()
+                .map(|wait| waits::describe(&self.views, &catalog, &status, wait))
+                .collect(),
             nodes: nodes.collect(),
             pinned_partitions: pinned as u64,
         })

@@ -1,8 +1,9 @@
 //! The name, the text and the remedy of each cause for which the balancer waits. Status, health and metrics share them.
 
-use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::ids::{NodeId, TopicId};
 use caudal_broker_node::balancer::limits::{DISK_FILL_PERCENT, DISK_HIGH_PERCENT};
 use caudal_broker_node::balancer::{Cause, Status, Wait};
+use caudal_broker_runtime::views::Views;
 use caudal_broker_state::Catalog;
 use caudal_display::counted::counted;
 use caudal_display::duration::show_duration;
@@ -132,7 +133,19 @@ fn remedy(catalog: &Catalog, status: &Status, wait: &Wait) -> String {
     }
 }
 
-pub(super) fn describe(catalog: &Catalog, status: &Status, wait: &Wait) -> v1::BalancerWait {
+/// The broker for which the balancer waits, if only its link to the controller is broken. Starting it would not help.
+fn behind_broken_link(views: &Views, catalog: &Catalog, wait: &Wait) -> Option<NodeId> {
+    let is_cut_off = |node: &NodeId| !views.is_up(*node) && views.is_running(*node);
+    match wait.cause {
+        Cause::BrokerDown(node) | Cause::ManualMode(node) | Cause::NoTarget(node) => {
+            Some(node).filter(is_cut_off)
+        }
+        Cause::NoLeader => catalog.placement_of(wait.example?)?.all().map(|(node, _)| node).find(is_cut_off),
+        _ => None,
+    }
+}
+
+pub(super) fn describe(views: &Views, catalog: &Catalog, status: &Status, wait: &Wait) -> v1::BalancerWait {
     let example =
         wait.example.and_then(|id| Some(format!("{}:{}", catalog.topic_by_id(id.topic)?.name, id.partition)));
     let scope = match (example, wait.partitions) {
@@ -140,10 +153,17 @@ pub(super) fn describe(catalog: &Catalog, status: &Status, wait: &Wait) -> v1::B
         (Some(name), ..=1) => format!(" ({name})"),
         (Some(name), count) => format!(" ({count} partitions, such as {name})"),
     };
+    let text = match behind_broken_link(views, catalog, wait) {
+        Some(node) if matches!(wait.cause, Cause::BrokerDown(_)) => {
+            format!("the controller cannot reach node {node}{scope}: {}", remedy(catalog, status, wait))
+        }
+        Some(node) => format!("the controller cannot reach node {node}{scope}: repair the link between them"),
+        None => format!("{}{scope}: {}", condition(wait.cause), remedy(catalog, status, wait)),
+    };
     let (kind, severity) = classify(wait);
     v1::BalancerWait {
         kind: kind.to_owned(),
-        text: format!("{}{scope}: {}", condition(wait.cause), remedy(catalog, status, wait)),
+        text,
         needs_operator: severity >= Severity::Warning,
         partitions: wait.partitions,
         remaining_ms: wait.remaining_ms,
@@ -153,14 +173,15 @@ pub(super) fn describe(catalog: &Catalog, status: &Status, wait: &Wait) -> v1::B
 /// Adds the controller's problems and warnings to a health report.
 pub(in crate::cluster) fn report(
     node_id: i32,
-    catalog: &Catalog,
+    views: &Views,
     status: &Status,
     report: &mut v1::ListProblemsResponse,
 ) {
     let problem = |kind, text| v1::Problem { node_id, kind, subject: "the balancer".to_owned(), text };
+    let catalog = &views.catalog();
     let groups = missing_group_replicas(catalog);
     for wait in status.waits.iter().filter(|wait| wait.cause != Cause::NoTargetForGroups).chain(&groups) {
-        let v1::BalancerWait { kind, text, .. } = describe(catalog, status, wait);
+        let v1::BalancerWait { kind, text, .. } = describe(views, catalog, status, wait);
         match classify(wait).1 {
             Severity::Routine => {}
             Severity::Notice | Severity::Warning => report.warnings.push(problem(kind, text)),
@@ -195,4 +216,25 @@ fn missing_group_replicas(catalog: &Catalog) -> Option<Wait> {
         example,
         remaining_ms: None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use caudal_broker_node::demotion::{Assessment, LinkFault};
+
+    use super::*;
+
+    #[test]
+    fn a_broker_behind_a_broken_link_is_not_called_down() {
+        let views = Views::new(1);
+        let wait =
+            Wait { cause: Cause::BrokerDown(NodeId(3)), partitions: 1, example: None, remaining_ms: None };
+        let text = || describe(&views, &Catalog::default(), &Status::default(), &wait).text;
+        assert!(text().starts_with("node 3 is down"), "{}", text());
+        let links = [((NodeId(1), NodeId(3)), LinkFault::Silent)].into();
+        views.demotion.publish(Arc::new(Assessment { links, ..Assessment::default() }));
+        assert!(text().starts_with("the controller cannot reach node 3"), "{}", text());
+    }
 }

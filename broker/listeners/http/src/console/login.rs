@@ -146,6 +146,9 @@ fn explain(refusal: &Refusal) -> (StatusCode, String) {
             (StatusCode::UNAUTHORIZED, format!("Login failed: {why}."))
         }
         Refusal::Access(refusal) => (StatusCode::FORBIDDEN, format!("Login failed: {refusal}.")),
+        Refusal::StaleMetadata => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("Login failed: {}.", Refusal::StaleMetadata))
+        }
         Refusal::Throttled { .. } => (
             StatusCode::TOO_MANY_REQUESTS,
             "Too many failed logins. Wait a few seconds, and try again.".to_owned(),
