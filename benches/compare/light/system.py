@@ -57,14 +57,14 @@ class System:
         machine.settle()
         timing = {"seconds": seconds, "warm_up": WARM_UP_SECONDS}
         with ExitStack() as clients:
-            beside = clients.enter_context(self._client(replayed, {"readers": 4} | timing)) if replayed and not row.is_replay else None
-            client = clients.enter_context(self._client(topic, row.arguments | timing))
+            beside = clients.enter_context(self.client(replayed, {"readers": 4} | timing)) if replayed and not row.is_replay else None
+            client = clients.enter_context(self.client(topic, row.arguments | timing))
             assert client.stdout
             client.stdout.readline()
             before = self._cpu_seconds()
-            report = self._report(client, seconds)
+            report = self.report(client, seconds)
             cpu, compiling = (after - before for after, before in zip(self._cpu_seconds(), before))
-            sample = {"replay MB/s": self._report(beside, 0)["replayed_bytes"] / 1e6 / seconds} if beside else {}
+            sample = {"replay MB/s": self.report(beside, 0)["replayed_bytes"] / 1e6 / seconds} if beside else {}
         if row.is_replay:
             sample |= {"rate": report["replayed_bytes"] / 1e6 / seconds, "CPU": cpu * 1e6 / max(1, report["replayed_bytes"] / 1024)}
         else:
@@ -84,8 +84,8 @@ class System:
         is_new = (name := f"replayed-{records}") not in self.topics
         if self._topic(name, 1) == name and is_new:
             arguments: Arguments = {"producers": 1, "window": 64, "records": records, "size": REPLAYED_VALUE_BYTES}
-            with self._client(name, arguments | {"fill": REPLAY_BYTES, "seconds": 4 * PATIENCE}) as client:
-                if self._report(client, 4 * PATIENCE)["acknowledged"] * REPLAYED_VALUE_BYTES < REPLAY_BYTES:
+            with self.client(name, arguments | {"fill": REPLAY_BYTES, "seconds": 4 * PATIENCE}) as client:
+                if self.report(client, 4 * PATIENCE)["acknowledged"] * REPLAYED_VALUE_BYTES < REPLAY_BYTES:
                     raise Broken(f"{self.label} did not fill topic {name} in time")
         return self._topic(name, 1)
 
@@ -97,18 +97,21 @@ class System:
         return name
 
     @contextmanager
-    def _client(self, topic: str, arguments: Arguments) -> Iterator[subprocess.Popen[str]]:
+    def client(self, topic: str, arguments: Arguments, trace: Path | None = None) -> Iterator[subprocess.Popen[str]]:
         # Leadership may have been balanced since the last run.
-        leaders = topics.find_leaders(self.servers.ports[0], topic) if len(self.servers.ports) > 1 else self.topics[topic]
+        running = [port for port, process in zip(self.servers.ports, self.servers.processes) if process.poll() is None]
+        leaders = topics.find_leaders(running[0], topic) if len(running) > 1 else self.topics[topic]
         brokers = [f"{port}:{','.join(map(str, led))}" for port, led in leaders.items()]
         command = [str(self.programs.client), topic, *(f"{name}={value}" for name, value in arguments.items()), *brokers]
+        if trace:
+            command.append(f"trace={trace}")
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, preexec_fn=lifeline.tie) as client:
             try:
                 yield client
             finally:
                 client.kill()
 
-    def _report(self, client: subprocess.Popen[str], seconds: float) -> dict[str, float]:
+    def report(self, client: subprocess.Popen[str], seconds: float) -> dict[str, float]:
         assert client.stdout
         try:
             failed = client.wait(seconds + PATIENCE) != 0

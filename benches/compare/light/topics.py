@@ -3,11 +3,14 @@
 import socket
 import struct
 import time
+from collections.abc import Sequence
 from typing import Any
 
 from testbed import PATIENCE, Broken
 
-LIST_OFFSETS, METADATA, CREATE_TOPICS = 2, 3, 19
+LIST_OFFSETS, METADATA, CREATE_TOPICS, DELETE_TOPICS, INCREMENTAL_ALTER_CONFIGS = 2, 3, 19, 20, 44
+TOPIC_RESOURCE, SET_OPERATION = 2, 0
+LATEST, EARLIEST = -1, -2
 
 # The partitions that each broker leads, by its port.
 Leaders = dict[int, list[int]]
@@ -41,9 +44,10 @@ def call(port: int, api: int, version: int, body: bytes) -> Response:
         return Response(responses.read(int.from_bytes(responses.read(4)))[4:])
 
 
-def create(port: int, name: str, partitions: int, replicas: int) -> Leaders:
-    """Returns when every partition's leader serves it."""
-    topic = string(name) + struct.pack(">ihii", partitions, replicas, 0, 0)
+def create(port: int, name: str, partitions: int, replicas: int, settings: Sequence[str] = ()) -> Leaders:
+    """Returns when every partition's leader serves it. Each setting is `key=value`."""
+    topic = string(name) + struct.pack(">ihii", partitions, replicas, 0, len(settings))
+    topic += b"".join(string(part) for setting in settings for part in setting.split("=", 1))
     deadline, error = time.monotonic() + 4 * PATIENCE, -1
     while time.monotonic() < deadline:
         # A cluster that has just started may not know all its brokers yet.
@@ -57,6 +61,22 @@ def create(port: int, name: str, partitions: int, replicas: int) -> Leaders:
             return leaders
         time.sleep(0.1)
     raise Broken(f"topic {name} is not ready; CreateTopics returned error code {error}")
+
+
+def alter(port: int, name: str, key: str, value: int) -> None:
+    change = string(key) + struct.pack(">b", SET_OPERATION) + string(str(value))
+    resource = struct.pack(">b", TOPIC_RESOURCE) + string(name) + struct.pack(">i", 1) + change
+    _throttle, _count, error = call(port, INCREMENTAL_ALTER_CONFIGS, 0, struct.pack(">i", 1) + resource + struct.pack(">?", False)).take("iih")
+    if error:
+        raise Broken(f"cannot set {key} of topic {name}: error code {error}")
+
+
+def delete(port: int, name: str) -> None:
+    response = call(port, DELETE_TOPICS, 1, struct.pack(">i", 1) + string(name) + struct.pack(">i", 60_000))
+    response.take("ii")
+    response.skip_string()
+    if error := response.take("h")[0]:
+        raise Broken(f"cannot delete topic {name}: error code {error}")
 
 
 def find_leaders(port: int, name: str) -> Leaders:
@@ -80,8 +100,14 @@ def find_leaders(port: int, name: str) -> Leaders:
 
 
 def serves(port: int, name: str, partitions: list[int]) -> bool:
-    latest = b"".join(struct.pack(">iq", partition, -1) for partition in partitions)
-    response = call(port, LIST_OFFSETS, 1, struct.pack(">ii", -1, 1) + string(name) + struct.pack(">i", len(partitions)) + latest)
+    return len(offsets(port, name, partitions)) == len(partitions)
+
+
+def offsets(port: int, name: str, partitions: Sequence[int], which: int = LATEST) -> list[int]:
+    """Leaves out the partitions that the broker does not serve."""
+    wanted = b"".join(struct.pack(">iq", partition, which) for partition in partitions)
+    response = call(port, LIST_OFFSETS, 1, struct.pack(">ii", -1, 1) + string(name) + struct.pack(">i", len(partitions)) + wanted)
     response.take("i")
     response.skip_string()
-    return all(response.take("ihqq")[1] == 0 for _ in response.items())
+    results = [response.take("ihqq") for _ in response.items()]
+    return [offset for _partition, error, _timestamp, offset in results if not error]
