@@ -11,6 +11,7 @@ import tempfile
 import time
 from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 SECTOR_BYTES = 512
@@ -95,14 +96,36 @@ def memory_bytes(pids: Iterable[int]) -> int:
     return sum(1024 * int(kib) for kib in re.findall(r"RssAnon:\s*(\d+)", statuses))
 
 
-def disk_writes(directory: Path) -> tuple[float, float]:
-    """The write requests and bytes that a directory's block device has completed, for all processes. NaN without such a device."""
-    device = directory.stat().st_dev
-    try:
-        fields = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
-    except OSError:
-        return math.nan, math.nan
-    return int(fields[4]), int(fields[6]) * SECTOR_BYTES
+class DiskCounts(NamedTuple):
+    reads: float
+    read_bytes: float
+    writes: float
+    written_bytes: float
+
+
+def disk_counts(directories: Iterable[Path]) -> DiskCounts:
+    """The requests that the directories' block devices have completed, for all processes. NaN if a directory has no such device."""
+    totals = [0, 0, 0, 0]
+    for device in {directory.stat().st_dev for directory in directories}:
+        try:
+            fields = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
+        except OSError:
+            return DiskCounts(math.nan, math.nan, math.nan, math.nan)
+        counts = int(fields[0]), int(fields[2]) * SECTOR_BYTES, int(fields[4]), int(fields[6]) * SECTOR_BYTES
+        totals = [total + count for total, count in zip(totals, counts)]
+    return DiskCounts(*totals)
+
+
+def disk_writes(folder: Path) -> tuple[float, float]:
+    """The write requests and bytes of a folder's block device, or of the volumes that are mounted in it."""
+    counts = disk_counts([child for child in folder.iterdir() if child.is_dir() and child.is_mount()] or [folder])
+    return counts.writes, counts.written_bytes
+
+
+def idle_seconds() -> float:
+    """Of all cores together. Waiting for the disk counts as idle."""
+    idle, waiting = map(int, Path("/proc/stat").read_text().split()[4:6])
+    return (idle + waiting) / TICKS_PER_SECOND
 
 
 def _busy_seconds() -> float:

@@ -7,14 +7,14 @@ import socket
 import subprocess
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from benches.compare.packages import Packages, output
-from testbed import PATIENCE, Broken, free_ports, in_folder, lifeline
+from testbed import PATIENCE, Broken, Broker, free_ports, in_folder, lifeline
 
 # The heap is touched at the start and not during a run. Compiler threads stay, so that their processor time can be read.
 JVM = ["java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-XX:+UseTransparentHugePages", "-XX:-UseDynamicNumberOfCompilerThreads"]
@@ -45,6 +45,11 @@ log.cleaner.backoff.ms=200
 KAFKA_CLUSTER_ID = "Y2F1ZGFsLWNvbXBhcmUtMQ"
 
 
+def data_directories(folder: Path, count: int) -> list[Path]:
+    """Where the brokers of Caudal and Kafka keep their data. A volume may be mounted on each before they start."""
+    return [folder / f"broker{number}" for number in range(1, count + 1)]
+
+
 class Servers:
     """One server of a system, or three. The load program connects to `ports` and speaks `protocol`."""
 
@@ -52,10 +57,13 @@ class Servers:
 
     def __init__(self, folder: Path, count: int) -> None:
         self.folder = folder
+        self.directories = data_directories(folder, count)
         self.ports: list[int] = free_ports(count)
         # If TLS is enabled: its ports, and the settings that the Java client needs for them.
         self.tls_ports, self.tls_properties = self.ports, folder / "client.properties"
         self.processes: list[subprocess.Popen[Any]] = []
+        # Volumes to unmount when the servers have exited.
+        self.mounts = contextlib.ExitStack()
 
     @property
     def pids(self) -> list[int]:
@@ -69,6 +77,7 @@ class Servers:
         for process in self.processes:
             process.kill()
             process.wait()
+        self.mounts.close()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def _spawn(self, *command: str | Path) -> None:
@@ -98,19 +107,24 @@ class Caudal(Servers):
     def __init__(self, folder: Path, count: int, binary: Path, tls: bool = False) -> None:
         super().__init__(folder, count)
         key = folder / "cluster.key"
+        self.binary = binary
         self.flags = ["--cluster-key", str(key)] if tls else []
         if tls:
             output(binary, "security", "init", *self.flags)
         self.cluster = in_folder(str(binary), str(folder), count, [f"security.key={key}"] if tls else [])
         for broker, port in zip(self.cluster.brokers, self.ports):
             broker.settings += [f"kafka.listen=127.0.0.1:{port}", "kafka.auto_create_topics=false"]
-        self.cluster.start()
-        self.processes = [broker.process for broker in self.cluster.brokers]
+        self.start(self.cluster.brokers)
         self._wait_for(self._healthy)
         if tls:
             # The command writes the CA certificate to the current directory.
             with contextlib.chdir(folder):
                 self.tls_properties.write_bytes(self.cluster.must("user", "create", "load", "--admin", "--for", "kafka", *self.flags))
+
+    def start(self, brokers: list[Broker]) -> None:
+        """Starts or restarts these brokers."""
+        self.cluster.start(brokers)
+        self.processes = [broker.process for broker in self.cluster.brokers]
 
     def _healthy(self) -> contextlib.AbstractContextManager[object]:
         if self.cluster.run("cluster", "health", *self.flags)[0] != 0:
@@ -124,21 +138,24 @@ class Caudal(Servers):
 class Kafka(Servers):
     protocol = "kafka"
 
-    def __init__(self, folder: Path, count: int, packages: Packages, more_settings: str = "", tls: bool = False) -> None:
-        """`tls` adds a listener for clients. Replication stays in plaintext."""
+    def __init__(
+        self, folder: Path, count: int, packages: Packages, more_settings: str = "", tls: bool = False, sasl: bool = False,
+        jvm_flags: Sequence[str] = (),
+    ) -> None:
+        """`tls` adds a listener for clients, on which `sasl` requires a password. Replication stays in plaintext."""
         super().__init__(folder, count)
         if tls:
             self.tls_ports = free_ports(count)
-            more_settings += self._create_certificate()
+            more_settings += self._create_certificate() + (self._create_user() if sasl else "")
         controllers = free_ports(count)
         voters = ",".join(f"{node}@127.0.0.1:{port}" for node, port in enumerate(controllers))
         for node, (port, controller) in enumerate(zip(self.ports, controllers)):
             settings = folder / f"{node}.properties"
             secure = f",SSL://127.0.0.1:{self.tls_ports[node]}" if tls else ""
             settings.write_text(
-                f"{KAFKA_SETTINGS}{more_settings}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
+                f"{KAFKA_SETTINGS}{more_settings}node.id={node}\nlog.dirs={self.directories[node]}\ncontroller.quorum.voters={voters}\n"
                 f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}{secure}\n"
-                "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL\n"
+                f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:{'SASL_SSL' if sasl else 'SSL'}\n"
                 f"min.insync.replicas={count // 2 + 1}\noffsets.topic.replication.factor={count}\n"
                 f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"
             )
@@ -147,7 +164,7 @@ class Kafka(Servers):
         with ThreadPoolExecutor(count) as pool:
             list(pool.map(partial(output, "java", "-XX:TieredStopAtLevel=1", "-cp", packages.classpath, *storage), files))
         for settings in files:
-            self._spawn(*JVM, *KAFKA_JVM, "-cp", packages.classpath, "kafka.Kafka", settings)
+            self._spawn(*JVM, *KAFKA_JVM, *jvm_flags, "-cp", packages.classpath, "kafka.Kafka", settings)
         self._wait_for_ports()
 
     def _create_certificate(self) -> str:
@@ -156,6 +173,13 @@ class Kafka(Servers):
         output("keytool", "-genkeypair", "-keyalg", "EC", "-dname", "CN=kafka", "-ext", "san=ip:127.0.0.1", "-keystore", store, "-storepass", password)
         self.tls_properties.write_text(f"security.protocol=SSL\nssl.truststore.location={store}\nssl.truststore.password={password}\n")
         return f"ssl.keystore.location={store}\nssl.keystore.password={password}\n"
+
+    def _create_user(self) -> str:
+        """Adds to the client's settings, and returns the brokers'."""
+        module, password = "org.apache.kafka.common.security.plain.PlainLoginModule required", secrets.token_hex()
+        with self.tls_properties.open("a") as client:
+            client.write(f'security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config={module} username="load" password="{password}";\n')
+        return f'sasl.enabled.mechanisms=PLAIN\nlistener.name.ssl.plain.sasl.jaas.config={module} user_load="{password}";\n'
 
     def topic_settings(self, synced: bool) -> list[str]:
         return ["flush.messages=1"] if synced else []
