@@ -1,11 +1,10 @@
 """Measures small keyed records on many partitions, with Kafka's Java client, and prints a table. See benches/README.md.
 
-Caudal syncs every write, and Kafka does not. The network disk is a model: see network_disk.c.
+Caudal syncs every write, and Kafka does not. The network disk is a model: see benches/cloud/cloud_disk.c.
 """
 
 import argparse
 import math
-import shlex
 import sys
 import tempfile
 import time
@@ -15,9 +14,10 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+from benches.cloud import models, volumes
 from benches.compare import machine
 from benches.compare.measurement import log
-from benches.compare.packages import HERE, ROOT, Packages, output
+from benches.compare.packages import ROOT, Packages, output
 from benches.compare.rows import KAFKA, KIB, LISTENER, Row, fleet
 from benches.compare.runs import FAILURES, Runs, Sample
 from benches.compare.tables import WARM_COMPILING, line, number, ratio, spread, table
@@ -44,27 +44,17 @@ class System(NamedTuple):
     label: str
     # None for Kafka.
     binary: Path | None
+    # None for the local disk.
+    volume: volumes.Limits | None = None
 
     def run(self, runs: Runs, row: Row, step: str, seconds: float, settled: bool = True) -> Sample:
         system = LISTENER if self.binary else KAFKA
-        return log(row, step, self.label, runs.run(row, system, row.choices(system)[0], seconds, settled=settled, binary=self.binary))
+        return log(row, step, self.label, runs.run(row, system, row.choices(system)[0], seconds, settled=settled, binary=self.binary, volume=self.volume))
 
 
 def workload(brokers: int, partitions: int) -> Row:
     name = f"{brokers} × {partitions:,}"
     return Row(name, name, "fleet", ("p50",), fleet(16 * KIB, 5), size=100, replicas=brokers, rate=RATES[brokers], partitions=partitions)
-
-
-def on_network_disk(binary: Path, scratch: Path) -> Path:
-    """Returns a script that runs the binary with delayed syncs."""
-    directory = Path(tempfile.mkdtemp(dir=scratch))
-    library, script = directory / "network_disk.so", directory / "caudal"
-    output("cc", "-O2", "-shared", "-fPIC", "-o", library, HERE / "network_disk.c")
-    # LD_PRELOAD cannot hold a path with spaces.
-    preload = f"LD_LIBRARY_PATH={shlex.quote(str(directory))} LD_PRELOAD={library.name}"
-    script.write_text(f'#!/bin/sh\nexec env {preload} {shlex.quote(str(binary))} "$@"\n')
-    script.chmod(0o755)
-    return script
 
 
 def warm_up(runs: Runs, row: Row, system: System, budget: float) -> None:
@@ -94,7 +84,7 @@ def compare(runs: Runs, options: argparse.Namespace) -> None:
     """Prints the table, also if it is interrupted."""
     systems = [System("baseline", options.baseline.resolve()) if options.baseline else System(KAFKA, None), System("Caudal", runs.binary)]
     if not options.no_model:
-        systems.append(System("Caudal, modelled network disk", on_network_disk(runs.binary, runs.scratch)))
+        systems.append(System("Caudal, modelled network disk", runs.binary, volumes.MODELS["gp3"]))
     lines: list[str] = []
     try:
         for row in (workload(brokers, partitions) for brokers in options.brokers for partitions in options.partitions):
@@ -110,7 +100,7 @@ def main() -> None:
     parser.add_argument("--baseline", type=Path, metavar="OLD_BINARY", help="compare with this build instead of Kafka")
     parser.add_argument("--brokers", type=int, nargs="+", choices=RATES, default=list(RATES), help="default: both")
     parser.add_argument("--partitions", type=int, nargs="+", choices=(16, 200, 1000), default=[16, 200, 1000], help="default: all")
-    parser.add_argument("--no-model", action="store_true", help="leave out the modelled network disk")
+    parser.add_argument("--no-model", action="store_true", help="leave out the modelled network disk, which needs root")
     parser.add_argument("--seconds", type=float, default=60, help="of each run; default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--warm", type=float, default=600, help="seconds that the JVMs may warm up for a row; default: %(default)s")
@@ -119,6 +109,8 @@ def main() -> None:
     if options.repeats < 1 or not 1 <= options.seconds <= SECONDS_MAX:
         parser.error(f"--repeats must be 1 or more, and --seconds from 1 to {SECONDS_MAX}")
     try:
+        if not options.no_model:
+            models.isolate_mounts()
         work, binary = options.work.resolve(), options.caudal.resolve()
         work.mkdir(parents=True, exist_ok=True)
         packages = Packages(work, only_kafka=True)

@@ -4,17 +4,18 @@ import itertools
 import shutil
 import statistics
 import tempfile
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from benches.cloud import volumes
 from benches.compare import machine, usage
 from benches.compare.loads import CaudalBench, JavaLoad, Report
 from benches.compare.packages import Packages, Unavailable, output
 from benches.compare.rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, SATURATING_RATE, Row
-from benches.compare.servers import Caudal, Kafka, Nats, Redis, Servers
+from benches.compare.servers import Caudal, Kafka, Nats, Redis, Servers, data_directories
 from testbed import Broken
 
 BARE_BLOCK_BYTES = 1 << 20
@@ -22,6 +23,8 @@ BARE_BLOCK_BYTES = 1 << 20
 FILL_SECONDS_MAX = 2
 # A new group starts quickly, and saturated cores cause neither a controller election nor a fenced broker.
 KAFKA_TIMING = "group.initial.rebalance.delay.ms=100\ncontroller.quorum.fetch.timeout.ms=20000\nbroker.session.timeout.ms=60000\n"
+# The memory that the model of each volume touches in advance.
+PREPARED_MIB = 512
 FAILURES = (Broken, Unavailable, OSError)
 
 # The metrics of a row, and what the run cost.
@@ -34,6 +37,7 @@ class Deployment(NamedTuple):
     synced: bool
     tls: bool
     binary: Path
+    volume: volumes.Limits | None
 
 
 def saturating(row: Row) -> Row:
@@ -61,12 +65,13 @@ class Runs:
     def run(
         self, row: Row, system: str, settings: str, seconds: float, *,
         settled: bool = True, binary: Path | None = None, around: AbstractContextManager[None] | None = None,
+        volume: volumes.Limits | None = None,
     ) -> Sample:
-        """`binary` is another build of Caudal. `around` is entered while the load runs."""
+        """`binary` is another build of Caudal, and `volume` a model of its disks. `around` is entered while the load runs."""
         if system == DISK:
             quiet = settled and machine.settle()
             return {"MB/s": BARE_BLOCK_BYTES / statistics.fmean(machine.bare_writes(self.scratch, BARE_BLOCK_BYTES, seconds)) / 1e6, "quiet": quiet}
-        deployment = self._deployment(row, system, binary)
+        deployment = self._deployment(row, system, binary, volume)
         try:
             servers, load = self._servers(deployment), self._load(row, system, deployment.binary)
             used = shutil.disk_usage(self.scratch).used
@@ -95,9 +100,9 @@ class Runs:
         self.java = self.java or JavaLoad(self.packages.classpath, self.scratch / "load.log")
         return self.java
 
-    def _deployment(self, row: Row, system: str, binary: Path | None = None) -> Deployment:
+    def _deployment(self, row: Row, system: str, binary: Path | None = None, volume: volumes.Limits | None = None) -> Deployment:
         ours, synced = system in OURS, system in (NATS, REDIS) and system in row.synced
-        return Deployment(CAUDAL if ours else system, row.replicas, synced, ours and row.tls, binary or self.binary)
+        return Deployment(CAUDAL if ours else system, row.replicas, synced, ours and row.tls, binary or self.binary, volume)
 
     def _servers(self, deployment: Deployment) -> Servers:
         for other in [other for other in self.running if other.replicas != deployment.replicas]:
@@ -106,7 +111,7 @@ class Runs:
             self.running[deployment] = self._start(*deployment)
         return self.running[deployment]
 
-    def _start(self, system: str, count: int, synced: bool, tls: bool, binary: Path) -> Servers:
+    def _start(self, system: str, count: int, synced: bool, tls: bool, binary: Path, volume: volumes.Limits | None) -> Servers:
         print(f"starting {count} × {system}", flush=True)
         directory = Path(tempfile.mkdtemp(prefix=system, dir=self.scratch))
         if system == KAFKA:
@@ -116,7 +121,13 @@ class Runs:
             return Nats(directory, count, self.packages, synced)
         if system == REDIS:
             return Redis(directory, self.packages, synced)
-        return Caudal(directory, count, binary, tls)
+        with ExitStack() as mounts:
+            if volume:
+                for data in data_directories(directory, count):
+                    mounts.enter_context(volumes.mounted(data, "xfs", PREPARED_MIB, self.scratch)).set_limits(volume)
+            caudal = Caudal(directory, count, binary, tls)
+            caudal.mounts = mounts.pop_all()
+        return caudal
 
 
 def drive(load: CaudalBench | JavaLoad, row: Row, settings: str, seconds: float) -> Report:
