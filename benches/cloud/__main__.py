@@ -28,7 +28,7 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
     parser.add_argument("--seconds", type=float, default=5, help="of each measured period; default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--long-seconds", type=float, default=600, help="of the row `long`, which runs once; default: %(default)s")
-    parser.add_argument("--warm", type=float, default=180, help="seconds that the JVMs may warm up for a row; default: %(default)s")
+    parser.add_argument("--warm", type=float, default=180, help="seconds that a new Kafka may warm up, and a quarter more for each row; default: %(default)s")
     parser.add_argument("--kafka-c1", action="store_true", help="use only the quick JIT compiler: Kafka is warm sooner, but slower")
     parser.add_argument("--volume", choices=[*volumes.MODELS, volumes.LOCAL], help="for all rows; default: each row's own, which is gp3 for most")
     parser.add_argument("--file-system", choices=volumes.FORMAT_COMMANDS, default="xfs", help="of the modelled volumes; default: %(default)s")

@@ -1,7 +1,6 @@
 """The brokers of one system, each on a volume of its own."""
 
 import itertools
-import shutil
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -15,10 +14,11 @@ from benches.compare.light import topics
 from benches.compare.light.system import Programs, System
 from benches.compare.loads import JavaLoad
 from benches.compare.servers import Caudal, Servers, data_directories
-from testbed import Broken
+from testbed import Broken, wait_until
 
 # The memory that the models of one deployment touch in advance. It holds what most rows write.
 PREPARED_MIB = 1536
+TOPIC_PREFIX = "cloud-"
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,6 @@ class Deployment:
         self.servers = light.servers
         self.volumes = mounted
         self.compilers = machine.compiler_threads(self.servers.pids)
-        self.used_bytes_at_start = [shutil.disk_usage(directory).used for directory in self.servers.directories]
         # For the next run: whether its topics sync every write, and whether its client encrypts and authenticates.
         self.is_synced = True
         self.uses_tls = False
@@ -73,21 +72,25 @@ class Deployment:
         return self.servers
 
     def name_topic(self) -> str:
-        return f"cloud-{next(self.topic_numbers)}"
+        return f"{TOPIC_PREFIX}{next(self.topic_numbers)}"
 
     def create_topic(self, partitions: int, *settings: str) -> str:
         name = self.name_topic()
         self.topics.append(name)
-        all_settings = [*self.servers.topic_settings(self.is_synced), *settings]
-        self.light.topics[name] = topics.create(self.servers.ports[0], name, partitions, len(self.servers.ports), all_settings)
+        self.create_lasting_topic(name, partitions, *settings)
         return name
 
+    def create_lasting_topic(self, name: str, partitions: int, *settings: str) -> None:
+        all_settings = [*self.servers.topic_settings(self.is_synced), *settings]
+        self.light.topics[name] = topics.create(self.servers.ports[0], name, partitions, len(self.servers.ports), all_settings)
+
     def clear(self) -> None:
-        """Deletes the topics of `create_topic`, so that the brokers can serve another run."""
+        """Deletes the topics of `create_topic`, so that Kafka's brokers can serve another run."""
         while self.topics:
             topics.delete(self.servers.ports[0], self.topics.pop())
-        for directory, used_bytes in zip(self.servers.directories, self.used_bytes_at_start):
-            machine.wait_for_deletion(directory, used_bytes)
+        # Kafka deletes a partition's directory in the background.
+        directories = self.servers.directories
+        wait_until("Kafka has deleted its topics", lambda: not any(any(data.glob(f"{TOPIC_PREFIX}*")) for data in directories))
         self.write_back()
         for volume in self.volumes:
             volume.release_free_space()

@@ -105,9 +105,9 @@ def running(deployment: Deployment, topic: str, load: Load) -> Iterator[Trace]:
     trace.times.frombytes(file.read_bytes())
 
 
-def fill(deployment: Deployment, topic: str, total_bytes: float, records: int = FILL_RECORDS, width: int = 1) -> None:
+def fill(deployment: Deployment, topic: str, total_bytes: float, records: int = FILL_RECORDS, width: int = 1, window: int = 64) -> None:
     """Writes batches of `records` to the partitions in turn, as fast as possible."""
-    arguments: Arguments = {"producers": 1, "window": 64 if width == 1 else 1, "width": width, "records": records, "size": RECORD_BYTES}
+    arguments: Arguments = {"producers": 1, "window": window, "width": width, "records": records, "size": RECORD_BYTES}
     with deployment.light.client(topic, arguments | {"fill": total_bytes, "seconds": PATIENCE}) as client:
         if deployment.light.report(client, PATIENCE)["acknowledged"] * RECORD_BYTES < total_bytes:
             raise Broken(f"{deployment.light.label} did not fill topic {topic} in {PATIENCE} s")

@@ -13,6 +13,8 @@ from benches.compare.light.system import Sample
 from testbed import PATIENCE, Broken
 
 MEGABYTE = 10**6
+# Partitions in each request that fills a topic.
+FILL_WIDTH = 4
 # A replay must read at least this share of its bytes from the disk. Records that were written since the eviction are cached.
 UNCACHED_SHARE_MIN = 0.7
 SCRUBBED_PARTITIONS, SCRUBBED_MEGABYTES = 4, 160
@@ -21,8 +23,11 @@ SEGMENT_BYTES, RETENTION_BYTES, BACKLOG_BYTES = 4 * MEGABYTE, 16 * MEGABYTE, 10 
 
 
 def uncached_topic(deployment: Deployment, partitions: int, megabytes_each: int) -> str:
-    topic = deployment.create_topic(partitions)
-    loads.fill(deployment, topic, partitions * megabytes_each * MEGABYTE)
+    """Kafka's brokers serve several runs, and fill the topic only for the first."""
+    topic = f"uncached-{partitions}-{megabytes_each}"
+    if topic not in deployment.light.topics:
+        deployment.create_lasting_topic(topic, partitions)
+        loads.fill(deployment, topic, partitions * megabytes_each * MEGABYTE, width=FILL_WIDTH)
     deployment.evict()
     return topic
 
@@ -71,7 +76,7 @@ def at_retention_limit(load: Load, deployment: Deployment, seconds: float) -> Sa
     port = deployment.servers.ports[0]
     partitions = range(load.partitions)
     topic = deployment.create_topic(load.partitions, f"segment.bytes={SEGMENT_BYTES}", f"retention.bytes={RETENTION_BYTES}")
-    loads.fill(deployment, topic, load.partitions * (RETENTION_BYTES + SEGMENT_BYTES))
+    loads.fill(deployment, topic, load.partitions * (RETENTION_BYTES + SEGMENT_BYTES), width=FILL_WIDTH)
     with deployment.limited(), loads.running(deployment, topic, load) as trace:
         whole = Period(deployment)
         alone = Period(deployment).end(seconds / 2)

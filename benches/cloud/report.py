@@ -35,6 +35,9 @@ class Result:
     def series(self, system: str, metric: str) -> list[float]:
         return [sample[metric] for sample in self.samples.get(system, []) if metric in sample]
 
+    def is_compiling(self, system: str) -> bool:
+        return median(self.series(system, "JIT cores") or [0]) > WARM_COMPILING
+
     def ratios(self, system: str, target: Target) -> list[float]:
         """Empty if the other system did not run."""
         values = self.series(system, target.metric)
@@ -65,24 +68,26 @@ def measurements_table(results: list[Result]) -> str:
     for result in results:
         for system in result.samples:
             cells = [number(median(values)) if (values := result.series(system, metric)) else "" for metric in metrics]
-            is_compiling = median(result.series(system, "JIT cores") or [0]) > WARM_COMPILING
-            remark = " (**failed**)" if system in result.failed else " (still compiling)" if is_compiling else ""
+            remark = " (**failed**)" if system in result.failed else " (still compiling)" if result.is_compiling(system) else ""
             lines.append(line([f"`{result.row.name}`", system + remark, *cells]))
     return table(["row", "system", *(COLUMNS[metric] for metric in metrics)], lines)
 
 
 def target_lines(result: Result) -> Iterator[str]:
     for target in result.row.targets:
-        cells = [verdict(result.ratios(build, target), target) for build in result.builds]
+        cells = [verdict(result, build, target) for build in result.builds]
         if any(cells):
             compared = target.metric + (f" ÷ {target.against}" if target.against else "")
             bound = "" if target.bound is None else f"{'≥' if target.more_is_better else '≤'} {target.bound:g}"
             yield line([f"`{result.row.name}`: {result.row.title}", compared, bound, *cells])
 
 
-def verdict(ratios: list[float], target: Target) -> str:
+def verdict(result: Result, build: str, target: Target) -> str:
+    ratios = result.ratios(build, target)
     if not ratios:
         return ""
+    if target.against in BOTH_KAFKAS and result.is_compiling(target.against):
+        return f"{spread(ratios)}, but a JVM was still compiling"
     if target.bound is None:
         return spread(ratios)
     is_met = median(ratios) >= target.bound if target.more_is_better else median(ratios) <= target.bound

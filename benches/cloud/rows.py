@@ -139,5 +139,8 @@ LONG = Row(
     partial(reads.at_retention_limit, KEYED), [Target("p99", "p99 alone"), Target("background MB/s", BANDWIDTH)], is_long=True,
 )
 
+# It only warms up Kafka.
+BUSY_CLUSTER = Row("busy", "many small requests", THREE_ZONES, partial(writes.steady, Load(3, {"producers": 8, "window": 5})), [])
+
 # Consecutive rows of one place share a warm Kafka.
 ROWS = [*ZONES, *WRITES, *READS, *DISTANCE, *LOCAL_ROWS, LONG]

@@ -12,7 +12,7 @@ from pathlib import Path
 from benches.cloud import floors, models
 from benches.cloud.deployment import Deployment, Site
 from benches.cloud.report import Result
-from benches.cloud.rows import BOTH_KAFKAS, KAFKA, SYNCED_KAFKA, Place, Row
+from benches.cloud.rows import BOTH_KAFKAS, BUSY_CLUSTER, KAFKA, SYNCED_KAFKA, Place, Row
 from benches.compare import machine
 from benches.compare.light.system import Programs, Sample
 from benches.compare.loads import JavaLoad
@@ -25,6 +25,8 @@ from benches.compare.usage import WARM_UP_NICE
 WARM_UP_SECONDS = 5
 # The JVMs are warm after this many consecutive runs with idle compilers.
 WARM_RUNS = 2
+# A new Kafka may warm up for `--warm` seconds, and then for this share of them before each row.
+ROW_WARM_UP_SHARE = 0.25
 
 
 def log(text: str) -> None:
@@ -90,12 +92,20 @@ class Runner:
                     result.samples[system].append(sample)
 
     def _warm_up(self, result: Result, site: Site, system: str) -> None:
+        if system == KAFKA and not self.kafka:
+            self._kafka(site, result.place)
+            # The rows of three zones send too few requests to get Kafka's code compiled in any reasonable time.
+            busy = Result(BUSY_CLUSTER, result.place, {}, failed=result.failed) if result.place.brokers > 1 else result
+            self._repeat_until_warm(busy, site, system, self.options.warm)
+        self._repeat_until_warm(result, site, system, self.options.warm * ROW_WARM_UP_SHARE)
+
+    def _repeat_until_warm(self, result: Result, site: Site, system: str, seconds_max: float) -> None:
         pids = [self._java().process.pid] if result.row.uses_java else []
-        if system == KAFKA:
-            pids += self._kafka(site, result.place).servers.pids
+        if self.kafka:
+            pids += self.kafka.servers.pids
         compilers = machine.compiler_threads(pids)
-        machine.set_priority(compilers, WARM_UP_NICE)
-        deadline = time.monotonic() + self.options.warm
+        machine.set_priority(compilers, os.nice(0) + WARM_UP_NICE)
+        deadline = time.monotonic() + seconds_max
         warm_runs = 0
         while warm_runs < WARM_RUNS and time.monotonic() < deadline:
             if not (sample := self._attempt(result, site, system, "warming up", WARM_UP_SECONDS)):
@@ -108,6 +118,7 @@ class Runner:
         if system in result.failed:
             return None
         run = self._run_kafka if system in BOTH_KAFKAS else self._run_caudal
+        began = time.monotonic()
         try:
             sample = run(result.row, site, system, seconds)
         except FAILURES as failure:
@@ -118,7 +129,8 @@ class Runner:
                 self._stop_jvms()
                 result.failed.update(BOTH_KAFKAS)
             return None
-        log(f"{result.row.name}, {step}, {system}: " + ", ".join(f"{name} {number(value)}" for name, value in sample.items()))
+        metrics = ", ".join(f"{name} {number(value)}" for name, value in sample.items())
+        log(f"{result.row.name}, {step}, {system}, in {time.monotonic() - began:.0f} s: {metrics}")
         return sample
 
     def _run_caudal(self, row: Row, site: Site, label: str, seconds: float) -> Sample:

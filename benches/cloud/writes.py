@@ -85,7 +85,7 @@ def while_rolling(load: Load, deployment: Deployment, seconds: float) -> Sample:
 
 
 def write_to_each(deployment: Deployment, topic: str) -> None:
-    loads.fill(deployment, topic, MANY_PARTITIONS * RECORD_BYTES, records=1, width=MANY_PARTITIONS)
+    loads.fill(deployment, topic, MANY_PARTITIONS * RECORD_BYTES, records=1, width=MANY_PARTITIONS, window=1)
 
 
 def segment_directories(data: Path) -> set[Path]:
