@@ -29,7 +29,7 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--long-seconds", type=float, default=600, help="of the row `long`, which runs once; default: %(default)s")
     parser.add_argument("--warm", type=float, default=180, help="seconds that a new Kafka may warm up, and a quarter more for each row; default: %(default)s")
-    parser.add_argument("--kafka-c1", action="store_true", help="use only the quick JIT compiler: Kafka is warm sooner, but slower")
+    parser.add_argument("--kafka-c1", action="store_true", help="give three Kafka brokers only the quick JIT compiler: warm sooner, but slower")
     parser.add_argument("--volume", choices=[*volumes.MODELS, volumes.LOCAL], help="for all rows; default: each row's own, which is gp3 for most")
     parser.add_argument("--file-system", choices=volumes.FORMAT_COMMANDS, default="xfs", help="of the modelled volumes; default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, and the local disk; default: target/compare")
@@ -68,7 +68,7 @@ def measure(options: argparse.Namespace, rows: list[Row]) -> bool:
     if any(row.uses_java or (row.kafkas and not options.no_kafka) for row in rows):
         with redirect_stdout(sys.stderr):
             packages = Packages(work, only_kafka=True)
-        setup.append(f"Kafka {packages.versions['Kafka']} on Java {packages.versions['Java']}" + (", C1 only" if options.kafka_c1 else ""))
+        setup.append(f"Kafka {packages.versions['Kafka']} on Java {packages.versions['Java']}" + (", C1 only in three zones" if options.kafka_c1 else ""))
     setup.append(f"medians of {options.repeats} × {options.seconds:g} s")
     with tempfile.TemporaryDirectory(prefix="cloud-", dir=work) as scratch:
         runner = Runner(builds, packages, Path(scratch), options)

@@ -91,6 +91,8 @@ ZONES = [
         partial(clients.sdk, True), [Target("p50", SYNC)]),
     Row("sdk-producer", "three zones, SDK producer at full speed", THREE_ZONES,
         partial(clients.sdk, False), [Target("MB/s", BANDWIDTH)]),
+    Row("sdk-tls", "three zones, SDK producer with mTLS at full speed", THREE_ZONES,
+        partial(clients.sdk, False), [Target("MB/s", BANDWIDTH)], uses_tls=True),
 ]
 
 WRITES = [
@@ -129,7 +131,8 @@ DISTANCE = [
 
 LOCAL_ROWS = [
     Row("local-500", "local disk, 500 connections with one record per request", LOCAL_DISK,
-        partial(writes.light_row, "devices"), [Target("records/s", KAFKA, 2)]),
+        partial(writes.light_row, "devices"), against_kafka("records/s", 2)),
+    # A Kafka that syncs would need 1,000 syncs for each request, and would still be busy during the next run.
     Row("local-1000", "local disk, one record for each of 1,000 partitions per request", LOCAL_DISK,
         partial(writes.light_row, "wide-1000"), [Target("records/s", KAFKA, 1.5)]),
 ]

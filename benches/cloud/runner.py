@@ -150,7 +150,7 @@ class Runner:
         if not self.kafka:
             assert self.packages
             log(f"starting {place.brokers} × Kafka")
-            flags = ["-XX:TieredStopAtLevel=1"] if self.options.kafka_c1 else []
+            flags = ["-XX:TieredStopAtLevel=1"] if self.options.kafka_c1 and place.brokers > 1 else []
             # One warm cluster serves the rows with and without TLS.
             has_tls = place.brokers > 1
             start = partial(Kafka, packages=self.packages, more_settings=KAFKA_TIMING, tls=has_tls, sasl=has_tls, jvm_flags=flags)

@@ -31,6 +31,10 @@ def steady(load: Load, deployment: Deployment, seconds: float) -> Sample:
 def light_row(name: str, deployment: Deployment, seconds: float) -> Sample:
     """A row of `benches.compare.light`."""
     [row] = [row for row in LIGHT_ROWS if row.name == name]
+    # It writes to the topic of its name.
+    row = row._replace(name=f"{name}-synced" if deployment.is_synced else name)
+    if row.name not in deployment.light.topics:
+        deployment.create_lasting_topic(row.name, row.partitions)
     with deployment.limited():
         sample = deployment.light.run(row, seconds)
     return {
