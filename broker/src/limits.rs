@@ -51,6 +51,12 @@ pub const SEEDS_TOLD_AGAIN: u32 = 40;
 /// File descriptors that even the smallest broker needs beside those of its logs: for listeners, threads and a few clients.
 pub const FILES_BESIDE_LOGS_MIN: u64 = 48;
 
+/// File descriptors for a thread that opens a log: three segments, a direct read, an index file, and a share of the file cache.
+pub const FILES_PER_RECOVERY_THREAD: u64 = 8;
+
+/// How often a broker reports how many logs it has recovered.
+pub const RECOVERY_PROGRESS_MS: u64 = 2_000;
+
 /// How long a broker that looks for its cluster lets clients wait before it reports that.
 pub const WAITS_QUIETLY_MS: u64 = 5_000;
 

@@ -54,8 +54,8 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, memory, remote_health,
-    system_limits,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, memory, open_files,
+    remote_health, system_limits,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis, schemas};
@@ -453,6 +453,7 @@ impl Broker {
                 () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
+                () = open_files::watch(self.fs.file_cache(), &self.views) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
                 () = remote_health::watch(self.clock, &self.views) => {}

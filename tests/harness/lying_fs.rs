@@ -16,7 +16,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use caudal_broker::log::{File, Fs, OpenMode};
+use caudal_broker::log::{File, FileCache, Fs, OpenMode};
 
 use names::Node;
 use open_file::OpenFile;
@@ -110,12 +110,12 @@ pub fn is_power_cut(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// The file system. Clones are the same one.
 #[derive(Clone)]
-pub struct LyingFs(Arc<Mutex<State>>);
+pub struct LyingFs(Arc<Mutex<State>>, Arc<FileCache>);
 
 impl LyingFs {
     /// A file system with nothing but the folder [`ROOT`].
     pub fn new(seed: u64) -> LyingFs {
-        LyingFs(Arc::new(Mutex::new(State::new(seed, Path::new(ROOT)))))
+        LyingFs(Arc::new(Mutex::new(State::new(seed, Path::new(ROOT)))), Arc::default())
     }
 
     /// Ends the world: open files are dead, planned faults are forgotten, and the next process finds what is left.
@@ -311,6 +311,10 @@ impl Fs for LyingFs {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.change(Op::SyncFolder, path, "sync folder", |state| state.names.sync(path))
+    }
+
+    fn file_cache(&self) -> &Arc<FileCache> {
+        &self.1
     }
 }
 

@@ -15,7 +15,7 @@ use rustix::fs::{Advice, CWD, FallocateFlags, FlockOperation, IFlags, Mode, OFla
 use self::mirror::MirroredFile;
 use self::writeback::Writeback;
 use super::mmap::FileMap;
-use super::{File, Fs, Map, OpenMode};
+use super::{File, FileCache, Fs, Map, OpenMode};
 
 /// The most slices that one `pwritev` takes on Linux.
 const SLICES_MAX: usize = 1024;
@@ -41,7 +41,7 @@ pub struct DiskFs;
 
 impl Fs for DiskFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(MirroredFile::new(DiskFile::open(path, mode)?)))
+        Ok(Arc::new(MirroredFile::new(with_descriptor(|| DiskFile::open(path, mode))?)))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -50,7 +50,7 @@ impl Fs for DiskFs {
 
     fn list(&self, path: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(path)? {
+        for entry in with_descriptor(|| fs::read_dir(path))? {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort();
@@ -89,11 +89,30 @@ impl Fs for DiskFs {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        fs::File::open(path)?.sync_all().map_err(full)
+        with_descriptor(|| fs::File::open(path))?.sync_all().map_err(full)
     }
 
     fn parallel_syncs(&self) -> usize {
         PARALLEL_SYNCS
+    }
+}
+
+/// Whether the process or the system has reached its limit of open files.
+pub fn is_out_of_descriptors(error: &io::Error) -> bool {
+    matches!(
+        rustix::io::Errno::from_io_error(error),
+        Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE)
+    )
+}
+
+/// Opens something, if necessary with a descriptor that the file cache gives up.
+fn with_descriptor<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    match open() {
+        Err(error) if is_out_of_descriptors(&error) => {
+            FileCache::of_process().give_up_descriptors();
+            open()
+        }
+        opened => opened,
     }
 }
 

@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::FileCache;
+
 /// How a file is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpenMode {
@@ -59,6 +61,10 @@ pub trait Fs: Send + Sync {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes the names in a folder durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
+    /// The files that are kept open for readers.
+    fn file_cache(&self) -> &Arc<FileCache> {
+        FileCache::of_process()
+    }
     /// How many files to sync at once. More than 1 means threads, so it stays 1 in tests that must be repeatable.
     fn parallel_syncs(&self) -> usize {
         1

@@ -1,15 +1,17 @@
 //! What a segment holds, collected frame by frame: by the writer while it writes, and by a scan while it reads.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use caudal_broker_base::ids::{Index, Position, Term};
 use caudal_proto::batch::{Header, Marker};
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::bookmarks::Bookmarks;
 use super::damage::Hole;
 use super::index::{IndexEntry, SparseIndex};
 use super::outcomes::Outcomes;
+use super::packed_indexes::PackedIndexes;
 use super::producers::{ProducerFold, ProducerFrame};
 use super::segment::SEGMENT_HEADER_BYTES;
 use super::sparse_ranges::SparseRanges;
@@ -18,12 +20,27 @@ use super::{FrameHeader, Kind, Tip};
 
 /// The two indexes of a segment, its transaction markers and its sparse ranges. The writer adds to them while readers search them.
 #[derive(Debug, Default)]
-pub(super) struct Indexes(
-    RwLock<(SparseIndex, TimeIndex)>,
-    RwLock<Outcomes>,
-    RwLock<SparseRanges>,
-    Bookmarks,
-);
+pub(super) struct Indexes(RwLock<Positions>, RwLock<Outcomes>, RwLock<SparseRanges>, Bookmarks);
+
+/// The sparse index and the time index.
+#[derive(Debug, Default)]
+struct Positions {
+    /// Empty while `packed` has the entries.
+    unpacked: (SparseIndex, TimeIndex),
+    packed: Option<PackedIndexes>,
+    /// Whether they have been searched or extended since the last sweep.
+    was_used: AtomicBool,
+}
+
+impl Positions {
+    fn unpack(&mut self) -> &mut (SparseIndex, TimeIndex) {
+        if let Some(packed) = self.packed.take() {
+            self.unpacked = packed.unpack();
+        }
+        *self.was_used.get_mut() = true;
+        &mut self.unpacked
+    }
+}
 
 impl Indexes {
     pub(super) fn new(
@@ -32,7 +49,8 @@ impl Indexes {
         outcomes: Outcomes,
         ranges: SparseRanges,
     ) -> Indexes {
-        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes), RwLock::new(ranges), Bookmarks::default())
+        let positions = Positions { unpacked: (sparse, time), ..Positions::default() };
+        Indexes(RwLock::new(positions), RwLock::new(outcomes), RwLock::new(ranges), Bookmarks::default())
     }
 
     pub(super) fn bookmarks(&self) -> &Bookmarks {
@@ -48,12 +66,35 @@ impl Indexes {
     }
 
     /// Both indexes, for a search. The lock is held for one binary search.
-    pub(super) fn read(&self) -> RwLockReadGuard<'_, (SparseIndex, TimeIndex)> {
-        self.0.read()
+    pub(super) fn read(&self) -> MappedRwLockReadGuard<'_, (SparseIndex, TimeIndex)> {
+        let mut positions = self.0.read();
+        if positions.packed.is_some() {
+            drop(positions);
+            let mut exclusive = self.0.write();
+            exclusive.unpack();
+            positions = RwLockWriteGuard::downgrade(exclusive);
+        }
+        positions.was_used.store(true, Ordering::Relaxed);
+        RwLockReadGuard::map(positions, |positions| &positions.unpacked)
+    }
+
+    /// Packs both indexes if they have not been used since the previous call. The next use unpacks them.
+    pub(super) fn pack_if_idle(&self) {
+        let mut positions = self.0.write();
+        if !std::mem::take(positions.was_used.get_mut()) && positions.packed.is_none() {
+            let unpacked = std::mem::take(&mut positions.unpacked);
+            positions.packed = Some(PackedIndexes::new(&unpacked));
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_packed(&self) -> bool {
+        self.0.read().packed.is_some()
     }
 
     fn push(&self, entry: IndexEntry, timestamp: Option<i64>) {
-        let mut indexes = self.0.write();
+        let mut positions = self.0.write();
+        let indexes = positions.unpack();
         indexes.0.push(entry);
         if let Some(timestamp) = timestamp {
             indexes.1.push(TimeEntry { timestamp, position: entry.position });

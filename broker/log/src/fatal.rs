@@ -28,7 +28,7 @@ impl Fatal {
     }
 }
 
-/// Whether an error means only that the disk is full.
+/// Whether an error means only that the disk is full, or the table of open files. Either can pass, and loses nothing.
 pub fn is_no_space(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::StorageFull
+    error.kind() == io::ErrorKind::StorageFull || caudal_broker_fs::is_out_of_descriptors(error)
 }

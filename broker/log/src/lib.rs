@@ -17,6 +17,7 @@ mod footer;
 mod frame;
 mod gather;
 mod head;
+mod idle;
 mod index;
 pub mod journal;
 pub mod limits;
@@ -25,6 +26,7 @@ pub mod meta;
 mod meta_change;
 mod omitted;
 mod outcomes;
+mod packed_indexes;
 mod pages;
 pub mod paths;
 mod peek;
@@ -48,7 +50,7 @@ mod writer;
 mod written_ends;
 
 pub use aside::{is_aside, set_aside};
-pub use caudal_broker_fs::{DiskFs, File, Fs, Location, Map, OpenMode};
+pub use caudal_broker_fs::{DiskFs, File, FileCache, FileCacheLimit, Fs, Location, Map, OpenMode};
 pub use clean::{
     CleanError, CleanFileContents, CleanPlan, CleanProgress, CleanStatus, CleanWriter, Fingerprint,
     PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,

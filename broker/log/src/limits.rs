@@ -22,9 +22,15 @@ pub const PRODUCERS_KEPT: usize = 10;
 /// How far back from the end of the log a shard's thread reads memory maps by itself; the reader pool reads older bytes.
 pub const RECENT_TAIL_BYTES: u64 = 8 * 1024 * 1024;
 
-/// Sealed segments of one log that stay open and mapped after a read. With the active segments of `PARTITIONS_PER_TOPIC_MAX`
-/// logs that stays below Linux's limit of 65,530 maps.
+/// Sealed segments of one log that stay in the broker's file cache after a read, and as many clean files. One replay therefore
+/// cannot evict the files of all other logs.
 pub const SEALED_MAPS_PER_LOG_MAX: usize = 4;
+
+/// A smaller active segment keeps its page tables and indexes while it is idle: they take about 10 KB.
+pub const SWEPT_SEGMENT_BYTES_MIN: u64 = 2 * 1024 * 1024;
+
+/// An active segment that is read all the time is mapped again after this many sweeps, which frees the page tables of older reads.
+pub const BUSY_MAP_SWEEPS_MAX: u32 = 6;
 
 /// The first size of a new log's file: its header, and room for the entries of fifty elections. Most logs of a large cluster
 /// have no records.

@@ -283,13 +283,14 @@ impl MetaLog {
         for (partition, meta) in &self.partitions {
             encoder.push(&mut content, *partition, meta);
         }
-        let file = open_or_create(&*self.fs, &paths::meta_path(&self.root, sequence))?;
+        let path = paths::meta_path(&self.root, sequence);
+        let file = with_descriptor(self.waits, || open_or_create(&*self.fs, &path))?;
         let end = content.len() as u64;
         let wanted = self.rewrite_bytes.max(end) + ROOM_AHEAD;
         let room = with_room(self.waits, || open::take_room(&*file, wanted, end))?;
         with_room(self.waits, || file.write_at(&[IoSlice::new(&content)], 0))?;
         file.sync()?;
-        self.fs.sync_dir(&self.root)?;
+        with_descriptor(self.waits, || self.fs.sync_dir(&self.root))?;
         with_room(self.waits, || open::clear_header(&*self.file))?;
         self.limit = self.rewrite_bytes.max(2 * (HEADER_BYTES as u64 + bytes));
         (self.file, self.header, self.room) = (file, header, room);
@@ -313,6 +314,16 @@ pub(crate) fn with_room<T>(waits: fn() -> bool, write: impl Fn() -> io::Result<T
     loop {
         match write() {
             Err(error) if is_no_space(&error) && waits() => {}
+            done => return done,
+        }
+    }
+}
+
+/// Waits in the same way for a free file descriptor. A sync that has failed is never repeated: without a descriptor it has not begun.
+fn with_descriptor<T>(waits: fn() -> bool, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match open() {
+            Err(error) if caudal_broker_fs::is_out_of_descriptors(&error) && waits() => {}
             done => return done,
         }
     }

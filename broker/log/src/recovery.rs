@@ -29,8 +29,8 @@ use super::segment::{Active, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::shared::{Segments, Shared};
 use super::writer::{Log, LogConfig, Mark, Next, Prepared};
 use super::{
-    Entry, EntryEnd, FRAME_HEADER_BYTES, FrameHeader, Fs, Kind, OffsetRange, PartitionMeta, ProducerFrame,
-    ReadError, Tip, paths, read_snapshot,
+    Entry, EntryEnd, FRAME_HEADER_BYTES, File, FrameHeader, Fs, Kind, OffsetRange, PartitionMeta,
+    ProducerFrame, ReadError, Tip, paths, read_snapshot,
 };
 
 /// An opened log, and what was found in it.
@@ -242,15 +242,15 @@ fn read(
             continue;
         }
         let active = fold.active(&survey.segments[survey.active], !survey.unfit.is_empty())?;
-        if !(fold.lost_end && survey.take_next(&active.contents.tip)?) {
+        if !(fold.lost_end && survey.take_next(&**fs, &active.contents.tip)?) {
             break (fold, active);
         }
     };
     if fold.lost_end && survey.take_stray(&**fs, &dir)? {
         return read(from, fs, root, partition, meta, config, distrusted);
     }
-    let (entries, commands) = others(&mut fold, &survey, &active, partition, meta)?;
-    let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(next, from))?;
+    let (entries, commands) = others(&**fs, &mut fold, &survey, &active, partition, meta)?;
+    let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(&**fs, next, from))?;
     let clean = Arc::new(CleanStore::open(
         fs.clone(),
         paths::partition_home(root, partition),
@@ -390,16 +390,18 @@ fn assemble(
 }
 
 /// The segment after the newest one. If its first frame was torn or truncated, remains of others may follow.
-fn prepared(found: SegmentFile, from: From) -> Result<Next, OpenError> {
-    let SegmentFile { sequence, path, file, length, .. } = found;
-    let rest = Pages::new(file.clone(), from).and_then(|mut pages| pages.end_of_rest(SEGMENT_HEADER_BYTES));
+fn prepared(fs: &dyn Fs, found: SegmentFile, from: From) -> Result<Next, OpenError> {
+    let file = found.file(fs);
+    let SegmentFile { sequence, path, length, .. } = found;
+    let rest = file.and_then(|file| Pages::new(file, from)?.end_of_rest(SEGMENT_HEADER_BYTES));
     let written_end = rest.map_err(OpenError::io(&path))?;
-    Ok(Next::Ready(Prepared { sequence, path, file, allocated: length, written_end }))
+    Ok(Next::Ready(Prepared { sequence, path, allocated: length, written_end }))
 }
 
 /// The entries that are not batches: first those that are not applied yet, then the commands between the snapshot and the last
 /// applied entry.
 fn others(
+    fs: &dyn Fs,
     fold: &mut Fold<'_>,
     survey: &Survey,
     active: &Active,
@@ -414,12 +416,17 @@ fn others(
     let mut holes = Vec::new();
     let sealed = fold.others.iter().zip(&survey.segments);
     for (others, segment) in sealed.chain([(&active.contents.others, &survey.segments[survey.active])]) {
-        let wanted = others
+        let mut wanted = others
             .iter()
             .filter(|other| other.index > applied || (other.kind == Kind::Command && other.index > snapshot))
-            .filter(|other| other.kind != Kind::Noop || other.index > noops_after);
+            .filter(|other| other.kind != Kind::Noop || other.index > noops_after)
+            .peekable();
+        if wanted.peek().is_none() {
+            continue;
+        }
+        let file = segment.file(fs).map_err(OpenError::io(&segment.path))?;
         for other in wanted {
-            let Some(entry) = read_entry(segment, other.position.0).map_err(OpenError::io(&segment.path))?
+            let Some(entry) = read_entry(&*file, other.position.0).map_err(OpenError::io(&segment.path))?
             else {
                 // The entry was damaged after its segment was read. It has no records.
                 let (first_offset, next_offset) = (Offset(0), Offset(0));
@@ -435,8 +442,8 @@ fn others(
 }
 
 /// The entry whose frame begins at this position; `None` if it is damaged or cannot be read.
-fn read_entry(segment: &SegmentFile, position: u64) -> io::Result<Option<Entry>> {
-    let read = |bytes: &mut [u8], position: u64| match segment.file.read_at(bytes, position) {
+fn read_entry(file: &dyn File, position: u64) -> io::Result<Option<Entry>> {
+    let read = |bytes: &mut [u8], position: u64| match file.read_at(bytes, position) {
         Ok(read) => Ok(read == bytes.len()),
         Err(error) if is_bad_sector(&error) => Ok(false),
         Err(error) => Err(error),
@@ -444,7 +451,7 @@ fn read_entry(segment: &SegmentFile, position: u64) -> io::Result<Option<Entry>>
     let mut header = [0; FRAME_HEADER_BYTES];
     let whole = read(&mut header, position)?;
     let Some(header) = FrameHeader::parse(&header).ok().filter(|_| whole) else { return Ok(None) };
-    if position + header.frame_bytes() > segment.file.len()? {
+    if position + header.frame_bytes() > file.len()? {
         return Ok(None);
     }
     let mut payload = vec![0; header.payload_len as usize];

@@ -4,6 +4,7 @@
 //! a pointer. What a file is depends on its header, never on its name.
 
 mod active;
+mod active_map;
 mod sealed;
 
 use std::io::{self, IoSlice};

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_fs::{ActiveSlot, Cached};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::clean::CleanStore;
@@ -56,8 +57,9 @@ pub(super) struct Shared {
     recent_from: AtomicI64,
     /// How often written entries were truncated.
     cuts: AtomicU64,
-    /// The sealed segments that were read last; the latest is at the back.
-    loaded: Mutex<VecDeque<(u64, Arc<Loaded>)>>,
+    /// The sealed segments that were read last; the latest is at the back. The file cache may have closed them since.
+    loaded: Mutex<VecDeque<(u64, Cached<Loaded>)>>,
+    _active_slot: ActiveSlot,
     long_transactions: Mutex<LongTransactions>,
     omitted: Mutex<OmittedRanges>,
 }
@@ -78,6 +80,7 @@ impl Shared {
         let (damage, damaged_entries, loaded) = (Mutex::new(damage), Mutex::default(), Mutex::default());
         let cuts = AtomicU64::new(0);
         Shared {
+            _active_slot: fs.file_cache().add_active_segment(),
             fs,
             dir,
             clean,
@@ -136,19 +139,23 @@ impl Shared {
         self.cuts.fetch_add(1, Ordering::Release);
     }
 
-    fn loaded(&self) -> MutexGuard<'_, VecDeque<(u64, Arc<Loaded>)>> {
+    fn loaded(&self) -> MutexGuard<'_, VecDeque<(u64, Cached<Loaded>)>> {
         self.loaded.lock()
     }
 
     /// Keeps a sealed segment open.
     pub(super) fn keep(&self, sequence: u64, segment: Arc<Loaded>) {
-        push_latest(&mut self.loaded(), sequence, segment);
+        let cached = self.fs.file_cache().insert(&segment);
+        // The cache must have the last reference, so that the shard does not unmap the file.
+        drop(segment);
+        push_latest(&mut self.loaded(), sequence, cached);
     }
 
     /// The file of a sealed segment that was read lately. It can be read even if its name is gone.
     pub(super) fn at_hand(&self, sequence: u64) -> Option<Arc<dyn File>> {
         let loaded = self.loaded();
-        loaded.iter().find(|(other, _)| *other == sequence).map(|(_, segment)| segment.file.clone())
+        let (_, cached) = loaded.iter().find(|(other, _)| *other == sequence)?;
+        cached.get().map(|segment| segment.file.clone())
     }
 
     /// Closes a segment that does not belong to the log any more.
@@ -159,8 +166,10 @@ impl Shared {
     /// A segment that is open. It becomes the latest.
     fn use_loaded(&self, sequence: u64) -> Option<Arc<Loaded>> {
         let mut loaded = self.loaded();
-        let segment = loaded.iter().find(|(other, _)| *other == sequence)?.1.clone();
-        push_latest(&mut loaded, sequence, segment.clone());
+        let at = loaded.iter().position(|(other, _)| *other == sequence)?;
+        let (_, cached) = loaded.remove(at)?;
+        let segment = cached.get()?;
+        loaded.push_back((sequence, cached));
         Some(segment)
     }
 
@@ -169,7 +178,7 @@ impl Shared {
         let mut loaded = self.loaded();
         // A repair may have replaced the segment meanwhile: later readers must not get the old file, or a map of its length.
         if self.segments().sealed_at(sealed.tip.index).is_some_and(|now| std::ptr::eq(&**now, sealed)) {
-            push_latest(&mut loaded, sealed.header.sequence, segment.clone());
+            push_latest(&mut loaded, sealed.header.sequence, self.fs.file_cache().insert(&segment));
         }
         Ok(segment)
     }
@@ -189,7 +198,7 @@ impl Shared {
     }
 }
 
-fn push_latest(loaded: &mut VecDeque<(u64, Arc<Loaded>)>, sequence: u64, segment: Arc<Loaded>) {
+fn push_latest(loaded: &mut VecDeque<(u64, Cached<Loaded>)>, sequence: u64, segment: Cached<Loaded>) {
     loaded.retain(|(other, _)| *other != sequence);
     loaded.push_back((sequence, segment));
     while loaded.len() > SEALED_MAPS_PER_LOG_MAX {
@@ -205,7 +214,7 @@ impl Segments {
         let end = live.end();
         View {
             file: live.file.clone(),
-            map: live.map.clone(),
+            map: live.map.get(),
             indexes: live.indexes.clone(),
             base: live.base,
             end,

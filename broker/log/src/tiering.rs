@@ -182,6 +182,10 @@ impl Reader {
     /// The approximate size of the local records from an offset on. It reads no file.
     fn bytes_from(&self, offset: Offset) -> u64 {
         let (segments, layout) = (self.shared().segments(), self.shared().clean.layout());
+        if offset >= segments.active.next_offset() {
+            // An idle replica is asked again and again, and its indexes should stay packed.
+            return 0;
+        }
         let active = segments.live();
         let (indexed_offset, position, next_offset, next_position) = {
             let indexes = active.indexes.read();

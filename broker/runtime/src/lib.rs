@@ -45,6 +45,7 @@ pub mod listener;
 pub mod mailbox;
 pub mod memory;
 pub mod meters;
+pub mod open_files;
 pub mod outcomes;
 pub mod partition_view;
 pub mod peers;

@@ -5,7 +5,20 @@ pub use caudal_broker_node::limits::*;
 /// File descriptors that connections may not use: logs and everything else need them.
 pub const FILES_RESERVED: u64 = 512;
 
-/// Memory maps that a replica has when its log has rolled and its newest segments are read.
+/// Of those, the file cache may always use this many. It also borrows the descriptors of replicas that the broker does not have.
+pub const FILES_CACHED_MIN: u64 = 128;
+
+/// Evicted files that may wait to be closed outside the shards. As many again are being closed.
+pub const FILES_CLOSING_MAX: usize = 16;
+
+/// The time between two sweeps for idle segments. One that was not read between two of them gives back its memory.
+pub const FILE_SWEEP_MS: u64 = 10_000;
+
+/// How long a sweep keeps the maps that it has replaced, until the responses that refer to them have been sent.
+pub const REPLACED_MAP_MS: u64 = 1000;
+
+/// Memory maps that a broker must be allowed for each replica: for its active segment, which has two during a sweep, and for the
+/// file cache, unsent responses and the allocator.
 pub const MAPS_PER_REPLICA: u64 = 5;
 
 /// Inputs that one pass of a shard handles: this bounds the time between two looks at the clock.

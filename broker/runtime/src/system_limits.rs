@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use caudal_broker_log::FileCacheLimit;
 use caudal_broker_state::ReplicaLimit;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -70,6 +71,14 @@ pub fn replicas(files: u64, maps: u64) -> ReplicaLimit {
     all.into_iter().min_by_key(|limit| limit.most).unwrap_or_default()
 }
 
+/// How many sealed segments and clean files may stay open for readers.
+pub fn cached_files(files: u64, maps: u64) -> FileCacheLimit {
+    // Together with the active segments, which are mapped twice during a sweep, at most three fifths of the maps are in use.
+    let shared = for_logs(files).min(2 * (maps / limits::MAPS_PER_REPLICA));
+    let own = limits::FILES_CACHED_MIN.min(files / 8);
+    FileCacheLimit { shared: shared as usize, own: own as usize }
+}
+
 /// The files that are left after everything that a broker always needs.
 fn spare(files: u64) -> u64 {
     files.saturating_sub(limits::FILES_RESERVED)
@@ -83,6 +92,13 @@ fn for_logs(files: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_file_cache_takes_nothing_from_connections() {
+        assert_eq!(cached_files(1024, 65_530), FileCacheLimit { shared: 256, own: 128 });
+        assert_eq!(cached_files(160, 65_530), FileCacheLimit { shared: 0, own: 20 });
+        assert_eq!(cached_files(1 << 20, 10_000).shared, 4000);
+    }
 
     #[test]
     fn logs_and_connections_share_the_files() {

@@ -76,8 +76,9 @@ impl Begin<'_> {
         let mut meta = self.open_meta(folder, &mut home, &fs).await?;
         replayed.finish(&mut meta)?;
         rebuild::check_complete(folder.root(), &home, &meta)?;
-        prepare_files(&meta)?;
-        let logs = recovery::open_logs(&fs, folder.root(), &meta, shards).map_err(ServeError::Thread)?;
+        prepare_files(&*fs, &meta)?;
+        let logs =
+            recovery::open_logs(&fs, folder.root(), &meta, shards, self.life).map_err(ServeError::Thread)?;
         if let Some(why) = recovery::unread_control(&logs) {
             return Err(ServeError::Unread { why });
         }
@@ -207,14 +208,15 @@ impl Begin<'_> {
     }
 }
 
-/// Refuses a start that would run out of file descriptors half-way, which looks like a failing disk.
-fn prepare_files(meta: &MetaLog) -> Result<(), ServeError> {
+/// Refuses a start that would run out of file descriptors half-way, which looks like a failing disk. Limits the file cache.
+fn prepare_files(fs: &dyn Fs, meta: &MetaLog) -> Result<(), ServeError> {
     let logs = meta.partitions().values().filter(|log| !log.removed).count() as u64;
     let files = system_limits::files();
     if files < logs + FILES_BESIDE_LOGS_MIN {
         return Err(ServeError::FewFiles { files, logs, advised: 2 * (logs + FILES_RESERVED) });
     }
     system_limits::expect_files(logs);
+    fs.file_cache().set_limit(system_limits::cached_files(files, system_limits::memory_maps()));
     Ok(())
 }
 

@@ -5,13 +5,19 @@ use std::io;
 use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::ids::{Index, PartitionId};
+use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_PER_RECOVERY_THREAD, RECOVERY_PROGRESS_MS};
 use crate::log::{Fs, Log, LogConfig, MetaLog};
 use crate::node::shard_of;
 use crate::runtime::control_rebuild::Logs;
+use crate::runtime::lifecycle::Lifecycle;
+use crate::runtime::system_limits;
 use crate::state::TopicConfig;
 
 /// Threads for each core: recovery waits for the disk more than it computes.
@@ -21,15 +27,26 @@ const THREADS_PER_CORE: usize = 4;
 ///
 /// # Errors
 /// A thread cannot be started.
-pub(super) fn open_logs(fs: &Arc<dyn Fs>, root: &Path, meta: &MetaLog, shards: u32) -> io::Result<Vec<Logs>> {
+pub(super) fn open_logs(
+    fs: &Arc<dyn Fs>,
+    root: &Path,
+    meta: &MetaLog,
+    shards: u32,
+    life: &Lifecycle,
+) -> io::Result<Vec<Logs>> {
     let known: Vec<_> = meta.partitions().iter().filter(|(_, meta)| !meta.removed).collect();
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-    let threads = (cores * THREADS_PER_CORE).min(known.len());
+    let total = known.len();
+    let threads = thread_count(cores, total, system_limits::files());
+    let finished = AtomicUsize::new(0);
     let next = Mutex::new(known.into_iter());
     let opened = Mutex::new((0..shards).map(|_| Logs::new()).collect::<Vec<_>>());
     std::thread::scope(|scope| {
+        let (running, ended) = sync_channel::<()>(0);
         for number in 0..threads {
+            let running = running.clone();
             let work = || {
+                let _running = running;
                 loop {
                     let one = next.lock().next();
                     let Some((&partition, meta)) = one else { return };
@@ -40,13 +57,37 @@ pub(super) fn open_logs(fs: &Arc<dyn Fs>, root: &Path, meta: &MetaLog, shards: u
                     let shard = shard_of(partition, shards).0 as usize;
                     let mut opened = opened.lock();
                     opened[shard].insert(partition, (meta.clone(), log));
+                    finished.fetch_add(1, Ordering::Relaxed);
                 }
             };
             std::thread::Builder::new().name(format!("recovery-{number}")).spawn_scoped(scope, work)?;
         }
+        drop(running);
+        report_progress(&ended, Duration::from_millis(RECOVERY_PROGRESS_MS), (&finished, total), life);
         io::Result::Ok(())
     })?;
     Ok(opened.into_inner())
+}
+
+/// As many threads as are useful, and as have descriptors once every log is open.
+fn thread_count(cores: usize, logs: usize, files: u64) -> usize {
+    let spare_files = files.saturating_sub(logs as u64 + FILES_BESIDE_LOGS_MIN);
+    let by_files = usize::try_from(spare_files / FILES_PER_RECOVERY_THREAD).unwrap_or(usize::MAX);
+    (cores * THREADS_PER_CORE).min(by_files.max(1)).min(logs)
+}
+
+/// Reports to the broker's log and to the readiness probe, until every thread has dropped its sender.
+fn report_progress(
+    ended: &Receiver<()>,
+    interval: Duration,
+    (finished, total): (&AtomicUsize, usize),
+    life: &Lifecycle,
+) {
+    while ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+        let progress = format!("recovering logs: {} of {total} done", finished.load(Ordering::Relaxed));
+        tracing::info!("{progress}");
+        life.wait_for(progress);
+    }
 }
 
 /// The append time of the newest entry of each log.
@@ -75,4 +116,17 @@ pub(super) fn unread_control(logs: &[Logs]) -> Option<String> {
 pub(super) fn config() -> LogConfig {
     let built_in = TopicConfig::default();
     LogConfig { segment_bytes: built_in.segment_bytes, segment_ms: built_in.segment_ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_cores_do_not_use_up_the_descriptors() {
+        assert_eq!(thread_count(64, 4000, 1 << 20), 256);
+        assert_eq!(thread_count(64, 256, 1024), 90);
+        assert_eq!(thread_count(64, 100, 148), 1);
+        assert_eq!(thread_count(64, 0, 1024), 0);
+    }
 }

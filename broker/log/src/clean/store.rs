@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
 use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_fs::Cached;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::file::{Batches, CleanFile, Loaded};
@@ -48,8 +49,8 @@ pub(crate) struct State {
     pub(super) checkpoints: Vec<Checkpoint>,
     /// Files that are hidden or below the log start, until their removal is planned.
     obsolete: Vec<PathBuf>,
-    /// The files that were read last; the latest is at the back.
-    loaded: VecDeque<(Arc<CleanFile>, Arc<Loaded>)>,
+    /// The files that were read last; the latest is at the back. The file cache may have closed them since.
+    loaded: VecDeque<(Arc<CleanFile>, Cached<Loaded>)>,
 }
 
 /// Stops all writers of clean files when the log is closed.
@@ -167,13 +168,17 @@ impl CleanStore {
             let at = state.loaded.iter().position(|(file, _)| Arc::ptr_eq(file, &piece.file));
             at.and_then(|at| state.loaded.remove(at))
         };
-        let loaded = match cached {
-            Some((_, loaded)) => loaded,
-            None => Arc::new(piece.file.load(&*self.fs)?),
+        let (loaded, cached) = match cached.and_then(|(_, cached)| Some((cached.get()?, cached))) {
+            Some(open) => open,
+            None => {
+                let loaded = Arc::new(piece.file.load(&*self.fs)?);
+                let cached = self.fs.file_cache().insert(&loaded);
+                (loaded, cached)
+            }
         };
         let mut state = self.state();
         if self.layout().uses(&piece.file) {
-            state.loaded.push_back((Arc::clone(&piece.file), Arc::clone(&loaded)));
+            state.loaded.push_back((Arc::clone(&piece.file), cached));
         }
         if state.loaded.len() > SEALED_MAPS_PER_LOG_MAX {
             state.loaded.pop_front();

@@ -81,6 +81,8 @@ impl NewLog {
         aside::clear(fs, &self.dir(root))
             .and_then(|()| remove_if_empty(fs, &paths::partition_home(root, self.partition)))
             .and_then(|()| remove_if_empty(fs, &paths::topic_dir(root, self.partition.topic)))
+            // The next attempt clears the directory too.
+            .or_else(|error| if is_no_space(&error) { Ok(()) } else { Err(error) })
             .map_err(|error| self.failed(error))
     }
 

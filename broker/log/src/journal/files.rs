@@ -4,8 +4,6 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::io::Errno;
-
 use super::JournalConfig;
 use super::block::{Block, Epoch, HEADER_BYTES};
 use super::mark::{self, Mark, Synced, slot};
@@ -75,9 +73,6 @@ impl Files {
         };
         match open() {
             Err(error) if is_no_space(&error) => Ok(None),
-            Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) => {
-                Ok(None)
-            }
             opened => opened.map(Some).map_err(failed("creation")),
         }
     }

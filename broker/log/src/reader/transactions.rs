@@ -43,9 +43,9 @@ pub(super) enum Verdict {
 impl Reader {
     /// `false` if the last batch is certainly no marker. It reads nothing from disk.
     pub fn may_end_with_marker(&self) -> bool {
-        let live = self.shared.segments().live();
-        let has_markers = !live.indexes.outcomes().markers.is_empty();
-        has_markers || live.base.next_offset == live.next_offset
+        let active = &self.shared.segments().active;
+        let has_markers = !active.indexes.outcomes().markers.is_empty();
+        has_markers || active.base.next_offset == active.next_offset()
     }
 
     pub(super) fn verdict(

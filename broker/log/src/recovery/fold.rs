@@ -121,7 +121,7 @@ impl<'a> Fold<'a> {
     ) -> Result<Option<Contents>, OpenError> {
         let producers = std::mem::take(&mut self.producers);
         let mut contents = Contents::empty(self.tip, producers.clone());
-        let mut pages = found.pages(self.from).map_err(OpenError::io(&found.path))?;
+        let mut pages = found.pages(self.fs, self.from).map_err(OpenError::io(&found.path))?;
         // Every entry before the first one of the next segment was durable.
         let durable = end.map_or(Index(self.meta.durable_index), |frame| frame.index.prev());
         let stop = end.map(|frame| frame.index);
@@ -147,7 +147,7 @@ impl<'a> Fold<'a> {
         let io = |source| OpenError::Io { path: found.path.clone(), source };
         let durable = Index(self.meta.durable_index);
         let producers = std::mem::take(&mut self.producers);
-        let mut pages = found.pages(self.from).map_err(io)?;
+        let mut pages = found.pages(self.fs, self.from).map_err(io)?;
         let mut contents = self
             .checkpoint(found, &mut pages)?
             .unwrap_or_else(|| Contents::empty(self.tip, producers.clone()));
@@ -165,12 +165,12 @@ impl<'a> Fold<'a> {
         let written_end = pages.end_of_rest(contents.end).map_err(io)?;
         self.verified &= pages.verified();
         self.put_right += pages.count_put_right();
-        let file = (found.sequence, found.path.clone(), found.file.clone());
+        let file = (found.sequence, found.path.clone(), found.file(self.fs).map_err(io)?);
         let mut active =
             Active::new(file, contents, producers, self.config.segment_bytes, written_end).map_err(io)?;
         active.indexed = self.fs.exists(&paths::index_path(self.dir, found.sequence)).map_err(io)?;
         if written_end > active.contents.end && !self.lost_end {
-            active.clear_rest().and_then(|()| found.file.sync()).map_err(io)?;
+            active.clear_rest().and_then(|()| active.file.sync()).map_err(io)?;
             active.synced(active.writes());
         }
         Ok(active)

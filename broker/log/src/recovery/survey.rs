@@ -39,7 +39,8 @@ pub(super) enum First {
 pub(super) struct SegmentFile {
     pub(super) sequence: u64,
     pub(super) path: PathBuf,
-    pub(super) file: Arc<dyn File>,
+    /// Only the last two files of a log stay open, because it may have more segments than the process has descriptors.
+    file: Option<Arc<dyn File>>,
     pub(super) length: u64,
     pub(super) first: First,
     /// The whole file, if it is as short as that of a log without records. Most logs of a large cluster are read only once then.
@@ -47,9 +48,19 @@ pub(super) struct SegmentFile {
 }
 
 impl SegmentFile {
+    /// The file, which is opened again if it has been closed.
+    pub(super) fn file(&self, fs: &dyn Fs) -> io::Result<Arc<dyn File>> {
+        self.file.clone().map_or_else(|| fs.open(&self.path, OpenMode::ReadWrite), Ok)
+    }
+
     /// A reader of the file. Only the first one may have bytes from the survey, because a scan can correct some.
-    pub(super) fn pages(&self, from: From) -> io::Result<Pages> {
-        self.whole.take().map_or_else(|| Pages::new(self.file.clone(), from), Ok)
+    pub(super) fn pages(&self, fs: &dyn Fs, from: From) -> io::Result<Pages> {
+        self.whole.take().map_or_else(|| Pages::new(self.file(fs)?, from), Ok)
+    }
+
+    fn close(&mut self) {
+        self.file = None;
+        self.whole.set(None);
     }
 }
 
@@ -94,9 +105,11 @@ impl Survey {
 
     /// Uses the prepared segment as the newest one if it has frames after a first header that became zeros. Otherwise the log
     /// would end at `tip`, below its durable mark. Returns whether it did.
-    pub(super) fn take_next(&mut self, tip: &Tip) -> Result<bool, OpenError> {
+    pub(super) fn take_next(&mut self, fs: &dyn Fs, tip: &Tip) -> Result<bool, OpenError> {
         let Some(next) = &self.next else { return Ok(false) };
-        let found = Pages::new(next.file.clone(), From::Disk)
+        let found = next
+            .file(fs)
+            .and_then(|file| Pages::new(file, From::Disk))
             .and_then(|mut pages| resync(&mut pages, tip, SEGMENT_HEADER_BYTES))
             .map_err(OpenError::io(&next.path))?;
         if found.is_none() {
@@ -192,9 +205,12 @@ fn find_all(
 ) -> Result<Vec<SegmentFile>, OpenError> {
     let mut sequences: Vec<u64> = names.iter().filter_map(|name| paths::segment_sequence(name)).collect();
     sequences.sort_unstable();
-    let mut segments = Vec::new();
+    let mut segments: Vec<SegmentFile> = Vec::new();
     for sequence in sequences {
         segments.extend(find(fs, dir, &SegmentHeader { sequence, ..*log }, from)?);
+        if let [.., sealed, _, _] = &mut segments[..] {
+            sealed.close();
+        }
     }
     Ok(segments)
 }
@@ -255,7 +271,7 @@ fn find(
         // A damaged header block does not matter: the frames identify the partition by their chain values.
         Ok(()) | Err(HeaderError::NotAHeader) => {
             let whole = Cell::new(is_short.then_some(pages));
-            Ok(Some(SegmentFile { sequence: header.sequence, path, file, length, first, whole }))
+            Ok(Some(SegmentFile { sequence: header.sequence, path, file: Some(file), length, first, whole }))
         }
         Err(error) => Err(OpenError::Header { path, error }),
     }
@@ -302,12 +318,12 @@ fn is_below(
         return Ok(contents.tip.index < start);
     }
     let follows_a_gap = matches!(next.first, First::Frame(next) if next.index > start);
-    Ok(!follows_a_gap && !may_hold(found, start)?)
+    Ok(!follows_a_gap && !may_hold(fs, found, start)?)
 }
 
 /// Whether a segment may have a frame from `start` on.
-fn may_hold(found: &SegmentFile, start: Index) -> io::Result<bool> {
-    let mut pages = Pages::new(found.file.clone(), From::Cache)?;
+fn may_hold(fs: &dyn Fs, found: &SegmentFile, start: Index) -> io::Result<bool> {
+    let mut pages = Pages::new(found.file(fs)?, From::Cache)?;
     let mut at = SEGMENT_HEADER_BYTES;
     while let Some(position) = pages.find(MAGIC, at)? {
         match FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?) {

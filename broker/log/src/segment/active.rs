@@ -10,13 +10,14 @@ use caudal_broker_base::ids::{Index, Offset};
 use parking_lot::Mutex;
 
 use super::SegmentFacts;
+use super::active_map::ActiveMap;
 use crate::contents::{Contents, Indexes};
 use crate::gather::Gather;
 use crate::limits::{JOURNAL_WRITE_BYTES_MAX, SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{ScanError, scan};
-use crate::{Entry, FRAME_HEADER_BYTES, File, Map, Tip, is_no_space};
+use crate::{Entry, FRAME_HEADER_BYTES, File, Tip, is_no_space};
 
 /// The zeros that are written at once, ahead of frames or over old ones.
 static ZEROS: [u8; ZEROS_AHEAD_BYTES] = [0; ZEROS_AHEAD_BYTES];
@@ -25,7 +26,7 @@ static ZEROS: [u8; ZEROS_AHEAD_BYTES] = [0; ZEROS_AHEAD_BYTES];
 pub(crate) struct ActiveView {
     pub(crate) sequence: u64,
     pub(crate) file: Arc<dyn File>,
-    pub(crate) map: Arc<dyn Map>,
+    pub(crate) map: Arc<ActiveMap>,
     pub(crate) base: Tip,
     pub(crate) indexes: Arc<Indexes>,
     end: AtomicU64,
@@ -111,7 +112,7 @@ impl Active {
         let allocated = file.len()?;
         file.keep_room();
         let mapped = map_bytes.max(allocated);
-        let map = file.map(mapped)?;
+        let map = Arc::new(ActiveMap::new(&*file, mapped)?);
         let live = live((sequence, &file), map, &contents);
         Ok(Active {
             sequence,
@@ -180,7 +181,7 @@ impl Active {
     /// Maps more bytes, for a frame that is larger than a whole segment.
     pub(crate) fn remap(&mut self, bytes: u64) -> io::Result<()> {
         let bytes = bytes.max(self.mapped);
-        let map = self.file.map(bytes)?;
+        let map = Arc::new(ActiveMap::new(&*self.file, bytes)?);
         self.mapped = bytes;
         self.live = live((self.sequence, &self.file), map, &self.contents);
         Ok(())
@@ -310,7 +311,11 @@ impl Active {
     }
 }
 
-fn live((sequence, file): (u64, &Arc<dyn File>), map: Arc<dyn Map>, contents: &Contents) -> Arc<ActiveView> {
+fn live(
+    (sequence, file): (u64, &Arc<dyn File>),
+    map: Arc<ActiveMap>,
+    contents: &Contents,
+) -> Arc<ActiveView> {
     let live = ActiveView {
         sequence,
         file: file.clone(),

@@ -132,7 +132,7 @@ impl Log {
         }
         for (job, done) in planned.jobs.iter().zip(jobs) {
             match (job, done) {
-                (PlannedJob::Prepare { sequence }, JobDone::Done) => self.take_prepared(*sequence)?,
+                (PlannedJob::Prepare { sequence }, JobDone::Done) => self.take_prepared(*sequence),
                 (PlannedJob::Prepare { .. }, JobDone::NoSpace) => {
                     self.next = Next::Refused { at_ms: planned.now_ms };
                 }

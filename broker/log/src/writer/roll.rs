@@ -1,5 +1,6 @@
 //! Seals the active segment, and makes the prepared one active.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use super::{Log, ProducersBefore};
 use crate::contents::Contents;
 use crate::segment::{Active, Loaded, SEGMENT_HEADER_BYTES, Sealed};
 use crate::shared::Segments;
-use crate::{Fatal, File, LogStart, OpenMode, footer, paths};
+use crate::{Fatal, LogStart, OpenMode, footer, is_no_space, paths};
 
 /// The segment after the active one.
 pub(crate) enum Next {
@@ -23,12 +24,11 @@ pub(crate) enum Next {
     Ready(Prepared),
 }
 
-/// A segment file without frames.
+/// A segment file without frames. It is closed until it is needed, so that a replica has only one descriptor.
 pub(crate) struct Prepared {
     pub(crate) sequence: u64,
     pub(crate) path: PathBuf,
-    pub(crate) file: Arc<dyn File>,
-    /// The reserved disk space, which is the length of the file.
+    /// At least this much disk space is reserved.
     pub(crate) allocated: u64,
     /// After this position the file contains only zeros.
     pub(crate) written_end: u64,
@@ -172,12 +172,18 @@ impl Log {
             return Ok(false);
         }
         let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else { return Ok(false) };
+        let file = match self.fs.open(&next.path, OpenMode::ReadWrite) {
+            Ok(file) => file,
+            // No descriptor is free, or another program has deleted the file. A job creates it again, or is refused.
+            Err(error) if is_no_space(&error) || error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            Err(error) => return Err(Fatal::file("open", &next.path, error)),
+        };
         let contents = &mut self.active.contents;
         contents.producers.forget(contents.tip.append_time);
         let producers = std::mem::take(&mut contents.producers);
         let header = self.header(self.active.sequence);
         let empty = Contents::empty(self.active.contents.tip, producers.clone());
-        let file = (next.sequence, next.path.clone(), next.file);
+        let file = (next.sequence, next.path.clone(), file);
         let map_bytes = self.limit().max(SEGMENT_HEADER_BYTES);
         let mut new = Active::new(file, empty, producers.clone(), map_bytes, next.written_end)
             .map_err(|error| Fatal::file("map", &next.path, error))?;
@@ -188,7 +194,7 @@ impl Log {
             footer::write(&*self.fs, &self.dir, &header, &contents);
         }
         let loaded =
-            Loaded { file: old.file.clone(), map: old.live.map.clone(), indexes: contents.indexes.clone() };
+            Loaded { file: old.file.clone(), map: old.live.map.get(), indexes: contents.indexes.clone() };
         self.shared.keep(old.sequence, Arc::new(loaded));
         let segments = self.shared.segments();
         let mut sealed = segments.sealed.clone();
@@ -205,18 +211,12 @@ impl Log {
         Ok(true)
     }
 
-    /// Opens the segment that a job has created.
-    pub(super) fn take_prepared(&mut self, sequence: u64) -> Result<(), Fatal> {
+    /// Notes that a job has created the next segment.
+    pub(super) fn take_prepared(&mut self, sequence: u64) {
         let path = paths::segment_path(&self.dir, sequence);
-        let open = || {
-            let file = self.fs.open(&path, OpenMode::ReadWrite)?;
-            let allocated = file.len()?;
-            Ok((file, allocated))
-        };
-        let (file, allocated) = open().map_err(|error| Fatal::file("open", &path, error))?;
-        let written_end = SEGMENT_HEADER_BYTES;
-        self.next = Next::Ready(Prepared { sequence, path, file, allocated, written_end });
-        Ok(())
+        let header_bytes = SEGMENT_HEADER_BYTES;
+        self.next =
+            Next::Ready(Prepared { sequence, path, allocated: header_bytes, written_end: header_bytes });
     }
 
     /// Shows the present active segment to readers.

@@ -3,10 +3,10 @@
 use std::io;
 
 use super::Log;
-use super::roll::Next;
+use super::roll::{Next, Prepared};
 use crate::limits::LOG_SPARE_BYTES;
 use crate::segment::SEGMENT_HEADER_BYTES;
-use crate::{Fatal, Kind};
+use crate::{Fatal, Fs, Kind, OpenMode};
 
 /// What disk space is needed for. Each log keeps a reserve that records may not use. So even on a full disk it accepts entries
 /// that free space, and the first entry of a new leader, without which nothing can be read.
@@ -106,14 +106,30 @@ impl Log {
         match &mut self.next {
             Next::Ready(next) => {
                 let end = (SEGMENT_HEADER_BYTES + needed).min(limit.max(SEGMENT_HEADER_BYTES + bytes));
-                if end > next.allocated {
-                    next.file.allocate(end).map_err(refused)?;
-                    next.allocated = end;
+                match next.reserve(&*self.fs, end) {
+                    // Another program has deleted the file, so a job creates it again.
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => self.next = Next::None,
+                    reserved => reserved.map_err(refused)?,
                 }
                 Ok(())
             }
             Next::Refused { .. } => Err(refused(io::ErrorKind::StorageFull.into())),
             Next::None | Next::Preparing => Ok(()),
         }
+    }
+}
+
+impl Prepared {
+    /// Reserves disk space up to `end`.
+    fn reserve(&mut self, fs: &dyn Fs, end: u64) -> io::Result<()> {
+        if end > self.allocated {
+            let file = fs.open(&self.path, OpenMode::ReadWrite)?;
+            let length = file.len()?;
+            if end > length {
+                file.allocate(end)?;
+            }
+            self.allocated = end.max(length);
+        }
+        Ok(())
     }
 }
