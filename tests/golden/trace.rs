@@ -242,6 +242,7 @@ fn field(what: &MetaField) -> String {
         }
         MetaField::Durable { index, term } => format!("durable={index} of term {term}"),
         MetaField::LowerDurable { index, term } => format!("durable lowered to {index} of term {term}"),
+        MetaField::Indexed { index, term } => format!("indexed={index} of term {term}"),
         MetaField::Snapshot { index, term } => format!("snapshot={index} of term {term}"),
         MetaField::Jumped(jumped) => {
             let start = jumped.start;
@@ -278,6 +279,7 @@ fn job(names: &Names, job: &Job) -> String {
             format!("remove {}", files.join(" "))
         }
         Job::Producers { partition, .. } => format!("producers of {}", names.partition(*partition)),
+        Job::Index(_) => format!("index {}", names.partition(job.partition())),
         Job::RemoveGeneration { partition, generation } => {
             format!("remove generation {generation} of {}", names.partition(*partition))
         }

@@ -7,6 +7,7 @@
 mod check;
 mod damage;
 mod entries;
+mod indexing;
 mod journal;
 mod neighbor;
 mod world;
@@ -32,6 +33,9 @@ fn step() -> impl Strategy<Value = Step> {
         1 => any::<u16>().prop_map(|at| Step::ByTime { at }),
         1 => any::<u16>().prop_map(|at| Step::MoveStart { at }),
         1 => Just(Step::Roll),
+        6 => Just(Step::Indexing),
+        3 => Just(Step::RunIndexJob),
+        1 => Just(Step::CloseFiles),
         1 => (0..3u64).prop_map(|size| Step::Configure { size }),
         1 => (0..5000u64).prop_map(|bytes| Step::Reserve { bytes }),
         2 => any::<bool>().prop_map(|power| Step::Crash { power }),
@@ -179,6 +183,27 @@ fn a_disk_without_space_for_another_file_only_delays_the_next_segment() {
     world.settle();
     world.rest();
     assert_eq!(world.synced, world.last().0);
+}
+
+/// The next segment is opened only when it is needed. By then no descriptor may be free, or another program may have deleted it.
+#[test]
+fn a_next_segment_that_cannot_be_opened_is_created_again() {
+    for is_deleted in [false, true] {
+        let mut world = World::new(0);
+        let next = caudal_broker::log::paths::segment_path(&world.folder(), 2);
+        while !world.shared_fs().exists(&next).unwrap() {
+            world.run(&Step::Append { count: 1, bytes: 100 });
+            world.settle();
+        }
+        if is_deleted {
+            world.shared_fs().remove_file(&next).unwrap();
+        } else {
+            world.disk_of_test().fail(Op::Read, "0000000002.log", 0, Fault::NoSpace);
+        }
+        let calls = world.trace(&[&[Step::Roll][..], &[Step::Plan, Step::Finish].repeat(4)[..]]);
+        assert_eq!(world.segments().len(), 2, "{calls:#?}");
+        world.finish();
+    }
 }
 
 /// A write that found no room halfway leaves whole frames after the end. None of them stay where a new leader's entries take the

@@ -102,6 +102,7 @@ pub(crate) struct Broker {
     /// How many logs each round makes, and removes.
     pub(crate) made: Vec<usize>,
     pub(crate) removed: Vec<usize>,
+    pub(crate) index_jobs: u64,
     /// The replicas whose open logs it has deleted.
     pub(crate) deleted: Vec<ReplicaId>,
     /// How many partitions a pass serves.
@@ -261,6 +262,7 @@ impl Broker {
             fed: 0,
             made: Vec::new(),
             removed: Vec::new(),
+            index_jobs: 0,
             turns: usize::MAX,
             identity: identity.clone(),
             deleted: Vec::new(),
@@ -403,6 +405,7 @@ impl Broker {
             let count = |of: fn(&Job) -> bool| round.jobs.iter().filter(|job| of(job)).count();
             self.made.push(count(|job| matches!(job, Job::Create { .. })));
             self.removed.push(count(|job| matches!(job, Job::RemoveLog { .. })));
+            self.index_jobs += count(|job| matches!(job, Job::Index(_))) as u64;
             self.rounds.push_back((number, round));
         }
         self.paced_syncs.extend(shard.take_paced_sync(now).map(|sync| (number, sync)));

@@ -44,6 +44,8 @@ pub(crate) struct Counts {
     pub(crate) flipped: u64,
     /// Syncs of segments that the journal replaced.
     pub(crate) journaled: u64,
+    /// Jobs that wrote index files, in processes that have crashed.
+    pub(crate) index_jobs: u64,
     /// Crashes that left a live journal.
     pub(crate) replays: u64,
     pub(crate) damaged_journals: u64,
@@ -78,6 +80,7 @@ impl AddAssign for Counts {
         self.control_lost += other.control_lost;
         self.flipped += other.flipped;
         self.journaled += other.journaled;
+        self.index_jobs += other.index_jobs;
         self.replays += other.replays;
         self.damaged_journals += other.damaged_journals;
         self.granted += other.granted;

@@ -126,6 +126,9 @@ impl World {
             ) {
                 Ok(mut broker) => {
                     broker.turns = self.turns;
+                    if crate::world::INDEXING_SEEDS.iter().any(|seeds| seeds.contains(&self.seed)) {
+                        broker.shards.iter_mut().for_each(|shard| shard.limit_unindexed_bytes(500));
+                    }
                     let ruined = std::mem::take(&mut self.hosts[at].control_ruined);
                     if broker.rebuilt && !ruined {
                         self.wrong.push(format!("broker {at} rebuilds a control partition that is whole"));
@@ -303,6 +306,7 @@ impl World {
         if let Some(broker) = host.broker.take() {
             let (journal, counts) = (broker.journal_stats(), &mut self.coverage.counts);
             counts.journaled += journal.writes;
+            counts.index_jobs += broker.index_jobs;
             counts.replays += u64::from(journal.live_bytes > 0);
             self.trace.add_broker(broker.trace);
         }

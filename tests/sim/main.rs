@@ -39,7 +39,7 @@ mod writer;
 
 use caudal_harness::suite::{number, size};
 use coverage::Counts;
-use world::{FOLLOWER_SEEDS, MEMORY_SEEDS, run};
+use world::{FOLLOWER_SEEDS, INDEXING_SEEDS, MEMORY_SEEDS, run};
 
 /// What lives are lived by default.
 struct Plan {
@@ -147,6 +147,14 @@ fn followers_serve_only_committed_records() {
     for seeds in FOLLOWER_SEEDS {
         let (count, sum) = live(&Plan { first_seed: seeds.start, seeds: (4, 40), ..THREE });
         assert!(sum.served_by_followers >= count * 5 && sum.leaders >= count * 4, "{sum:?} in {count} runs");
+    }
+}
+
+#[test]
+fn index_files_of_active_segments_lose_nothing() {
+    for seeds in INDEXING_SEEDS {
+        let (count, sum) = live(&Plan { first_seed: seeds.start, seeds: (4, 40), ..THREE });
+        assert!(sum.index_jobs >= count * 5 && sum.crashes >= count * 2, "{sum:?} in {count} runs");
     }
 }
 

@@ -32,6 +32,9 @@ pub(crate) const MEMORY_SEEDS: u64 = 1_000_000;
 /// The seeds whose brokers have follower fetching. Half of them are below [`MEMORY_SEEDS`].
 pub(crate) const FOLLOWER_SEEDS: [Range<u64>; 2] = [500_000..MEMORY_SEEDS, 1_500_000..2_000_000];
 
+/// The seeds whose logs write an index file after every few batches. Half of them are below [`MEMORY_SEEDS`].
+pub(crate) const INDEXING_SEEDS: [Range<u64>; 2] = [400_000..500_000, 1_400_000..1_500_000];
+
 fn topic() -> TopicId {
     TopicId(uuid::Uuid::from_u128(0xca0d_a100))
 }

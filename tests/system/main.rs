@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
 mod access;
+mod aged;
 mod any_broker;
 mod backup;
 mod balancer;

@@ -1,7 +1,7 @@
 //! The `.idx` file of a segment: a summary of its frames, so that opening a log need not read them all.
 //!
-//! It is a cache: written when a segment is sealed and when a log is closed, never synced, and checked by its own checksum. If
-//! it contradicts a frame, the frame is right, and a scan builds the file again.
+//! It is a cache: written when a segment is sealed, when a log is closed and by an [`IndexJob`](super::IndexJob), and checked by
+//! its own checksum. If it contradicts a frame, the frame is right, and a scan builds the file again.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -351,7 +351,7 @@ impl FooterRecord {
 }
 
 /// The bytes of a segment's `.idx` file.
-fn encode(header: &SegmentHeader, contents: &Contents) -> Vec<u8> {
+pub(super) fn encode(header: &SegmentHeader, contents: &Contents) -> Vec<u8> {
     encode_record(&record(header, contents))
 }
 
@@ -389,12 +389,13 @@ pub(super) fn write(fs: &dyn Fs, dir: &Path, header: &SegmentHeader, contents: &
     }
 }
 
-fn write_file(fs: &dyn Fs, path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_file(fs: &dyn Fs, path: &Path, bytes: &[u8]) -> io::Result<Arc<dyn File>> {
     if fs.exists(path)? {
         fs.remove_file(path)?;
     }
     let file = fs.open(path, OpenMode::CreateNew)?;
-    file.write_at(&[IoSlice::new(bytes)], 0)
+    file.write_at(&[IoSlice::new(bytes)], 0)?;
+    Ok(file)
 }
 
 /// The path and the bytes of the file that lists the producers before `start`, where the log begins: no frame of the log names
@@ -424,7 +425,7 @@ pub(super) fn read_head(fs: &dyn Fs, dir: &Path, partition: PartitionId) -> Opti
 /// Writes a whole file, durably. If the disk is full, nothing is left of it.
 pub(super) fn write_whole(fs: &dyn Fs, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = path.with_extension("new");
-    let written = write_file(fs, &new, bytes).and_then(|()| fs.open(&new, OpenMode::ReadWrite)?.sync());
+    let written = write_file(fs, &new, bytes).and_then(|file| file.sync());
     if let Err(error) = written {
         if is_no_space(&error) {
             // If it cannot be removed, it will be overwritten later.

@@ -127,6 +127,9 @@ pub const LONG_TRANSACTIONS_REMEMBERED: usize = 1024;
 /// Sparse ranges that are kept in memory for one segment, or returned by one search. Beyond it, neighbours are merged.
 pub const SPARSE_RANGES_MAX: usize = 32;
 
+/// Index files of sealed segments that one job syncs. Later jobs wait for it.
+pub const INDEX_SYNCS_PER_JOB_MAX: usize = 4;
+
 /// An index file without sparse ranges is rebuilt if two of its entries are this many offsets apart. A recovery skips more, and
 /// hardly any batch has as many records.
 pub const UNINDEXED_GAP_OFFSETS: i64 = 500_000;

@@ -254,6 +254,14 @@ pub enum MetaField {
         /// Its term.
         term: Term,
     },
+    /// An index file will describe the log up to this entry, which a completed sync covers. It raises the durable mark that far,
+    /// unless that is higher; durable before the file is written.
+    Indexed {
+        /// Its index.
+        index: Index,
+        /// Its term.
+        term: Term,
+    },
     /// A state machine's snapshot is durable; this is durable before files are removed.
     Snapshot {
         /// The last index in it.
@@ -287,6 +295,7 @@ impl MetaField {
             | MetaField::Start(_)
             | MetaField::Head(_)
             | MetaField::LowerDurable { .. }
+            | MetaField::Indexed { .. }
             | MetaField::Snapshot { .. }
             | MetaField::Jumped(_)
             | MetaField::Inherited(_)

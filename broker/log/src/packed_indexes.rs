@@ -35,12 +35,12 @@ impl PackedIndexes {
 
     pub(super) fn unpack(&self) -> (SparseIndex, TimeIndex) {
         let differences = Differences::decode(&self.0[..]).expect("invariant: this process encoded it");
-        let sparse = add_up(&differences.sparse, |[index, offset, position]| IndexEntry {
+        let sparse = add_up(&differences.sparse, |[index, offset, position]: [i64; 3]| IndexEntry {
             index: Index(index.cast_unsigned()),
             offset: Offset(offset),
             position: Position(position.cast_unsigned()),
         });
-        let time = add_up(&differences.time, |[timestamp, position]| TimeEntry {
+        let time = add_up(&differences.time, |[timestamp, position]: [i64; 2]| TimeEntry {
             timestamp,
             position: Position(position.cast_unsigned()),
         });

@@ -17,6 +17,7 @@
 //!     <number, 10 digits>.clean                a clean file of a compacted topic
 //!     <generation>/<sequence, 10 digits>.log   a segment
 //!     <generation>/<sequence, 10 digits>.idx   its index
+//!     <generation>/index.tmp                   the next index of the active segment, while it is written
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -111,6 +112,11 @@ pub fn segment_path(dir: &Path, sequence: u64) -> PathBuf {
 /// The index file of a segment.
 pub fn index_path(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:010}.idx"))
+}
+
+/// The next index file of the active segment. It has one name for all segments, so crashes leave at most one behind.
+pub fn unfinished_index_path(dir: &Path) -> PathBuf {
+    dir.join("index.tmp")
 }
 
 /// The sequence number in the name of a segment file; `None` for any other name.

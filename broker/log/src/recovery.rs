@@ -357,6 +357,7 @@ fn assemble(
         applied: start.first_index.prev(),
         removals: Vec::new(),
         producers_before: None,
+        indexing: Default::default(),
         recent: Default::default(),
         small_syncs: Default::default(),
         uses_journal: false,

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use parking_lot::Mutex;
 
-use super::{Fatal, File, Head, MetaChange, ProducerFrame, SegmentHeader};
+use super::{Fatal, File, Head, IndexJob, MetaChange, ProducerFrame, SegmentHeader};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -106,6 +106,8 @@ pub enum Job {
         /// The producers before that.
         producers: Vec<ProducerFrame>,
     },
+    /// Writes and syncs index files. The durable mark that covers them must have been synced.
+    Index(IndexJob),
     /// Removes the folder of a generation that no meta record refers to any more.
     RemoveGeneration { partition: PartitionId, generation: u64 },
     /// Creates the next segment, durably, before it is needed.
@@ -163,6 +165,7 @@ impl Job {
             | Job::Remove { partition, .. }
             | Job::RemoveLog { partition }
             | Job::SetAside { partition } => *partition,
+            Job::Index(job) => job.partition,
         }
     }
 }

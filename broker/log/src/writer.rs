@@ -6,6 +6,7 @@
 //! * before a truncation overwrites entries, no durable mark or journal record may cover them any more.
 
 mod cut;
+mod indexing;
 mod journaling;
 mod plan;
 mod roll;
@@ -20,6 +21,7 @@ use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::cut::Cut;
+use self::indexing::Indexing;
 use self::journaling::Journaled;
 use self::plan::Planned;
 use self::small_syncs::SmallSyncs;
@@ -34,6 +36,7 @@ use super::{
     is_no_space,
 };
 use crate::limits::RECENT_TAIL_BYTES;
+pub use indexing::IndexingStep;
 pub(super) use plan::{Mark, ProducersBefore};
 pub(super) use roll::{Next, Prepared};
 pub use room::{NoSpace, RoomFor};
@@ -83,6 +86,7 @@ pub struct Log {
     /// The producers before the log's new beginning, until they are written to a file. Before that, no record may move the
     /// beginning.
     pub(super) producers_before: Option<ProducersBefore>,
+    pub(super) indexing: Indexing,
     pub(super) recent: Recent,
     pub(super) small_syncs: SmallSyncs,
     pub(super) uses_journal: bool,

@@ -50,6 +50,16 @@ pub const SEND_STEP_BYTES: usize = 256 * 1024;
 /// Reads that may wait for the reader pool, of all shards; further readers wait to enqueue theirs.
 pub const READS_WAITING_MAX: usize = 1024;
 
+/// Frames that no durable index file describes, which a start after a crash must scan. It is half of the documented limit: the rest
+/// is for the journal, and for what is written while index files are.
+pub const UNINDEXED_BYTES_MAX: u64 = 512 * 1024 * 1024;
+
+/// Each log may have this much in addition. Writing an index file costs more than scanning it.
+pub const UNINDEXED_BYTES_PER_LOG: u64 = 64 * 1024;
+
+/// Logs of a broker that write their index files at a time. Jobs that create segments may have to wait for all of them.
+pub const INDEX_JOBS_MAX: usize = 64;
+
 /// The segments of partitions that hold a state machine: their logs are snapshotted and cut.
 pub const STATE_SEGMENT_BYTES: u64 = 1024 * 1024;
 

@@ -12,6 +12,7 @@
 mod adoption;
 mod clean_fetches;
 mod cleaning;
+mod indexing;
 mod leftovers;
 mod log_restarts;
 mod opening;
@@ -142,6 +143,7 @@ pub struct Shard {
     next_repair: u64,
     compacted: cleaning::CompactedLogs,
     tiered: tiering::TieredLogs,
+    indexing: indexing::Indexing,
     /// The last reported description of each log's damage.
     damage_told: BTreeMap<PartitionId, String>,
     /// Snapshots that are being written.
@@ -255,6 +257,7 @@ impl Shard {
         }
         Shard {
             control: options.node.identity.control,
+            indexing: indexing::Indexing::new(options.node.shards),
             node: Node::new(options.node),
             fs: options.fs,
             root: options.root,
@@ -323,6 +326,7 @@ impl Shard {
 
     fn tick(&mut self, now: Now) {
         self.ticks += 1;
+        self.index_logs();
         if self.ticks.is_multiple_of(SECOND_TICKS) {
             self.touched.append(&mut self.unmarked);
             self.create_again();
@@ -351,6 +355,7 @@ impl Shard {
         open.log.roll_if_old(now.wall_ms);
         let segments = open.log.retained();
         open.sequence = open.log.sequence();
+        self.indexing.count_again();
         self.touched.insert(partition);
         self.log_event(now, partition, LogEvent::Segments(segments));
         if !self.compacted.all.contains(&partition) {

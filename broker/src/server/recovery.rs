@@ -123,6 +123,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_long_start_reports_how_many_logs_are_done() {
+        let life = Lifecycle::default();
+        let (running, ended) = sync_channel(0);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let _running = running;
+                while !life.waits_for().starts_with("recovering") {
+                    std::thread::yield_now();
+                }
+            });
+            report_progress(&ended, Duration::from_millis(1), (&AtomicUsize::new(3), 40), &life);
+        });
+        assert_eq!(life.waits_for(), "recovering logs: 3 of 40 done");
+    }
+
+    #[test]
     fn many_cores_do_not_use_up_the_descriptors() {
         assert_eq!(thread_count(64, 4000, 1 << 20), 256);
         assert_eq!(thread_count(64, 256, 1024), 90);

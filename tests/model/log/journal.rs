@@ -44,12 +44,12 @@ impl World {
         world
     }
 
-    fn play(&mut self, script: &[&[Step]]) {
+    pub(super) fn play(&mut self, script: &[&[Step]]) {
         script.concat().iter().for_each(|step| self.run(step));
     }
 
     /// The calls that a script makes.
-    fn trace(&mut self, script: &[&[Step]]) -> Vec<String> {
+    pub(super) fn trace(&mut self, script: &[&[Step]]) -> Vec<String> {
         self.disk_of_test().trace(true);
         self.play(script);
         self.disk_of_test().trace(false)

@@ -33,6 +33,9 @@ pub(crate) enum Step {
     ByTime { at: u16 },
     MoveStart { at: u16 },
     Roll,
+    Indexing,
+    RunIndexJob,
+    CloseFiles,
     Configure { size: u64 },
     Reserve { bytes: u64 },
     Crash { power: bool },
@@ -56,6 +59,8 @@ pub(super) struct Process {
     removals: Removals,
     pub(super) log: Log,
     in_flight: Option<Round>,
+    /// They run at any later time, also after rounds that were planned later.
+    index_jobs: Vec<Job>,
 }
 
 pub(crate) struct World {
@@ -180,7 +185,8 @@ impl World {
         self.check_recovered(&recovered);
         // Less than a segment: they are cut down in steps.
         let removals = disk.removals(2000);
-        self.process = Some(Process { disk, removals, log: recovered.log, in_flight: None });
+        self.process =
+            Some(Process { disk, removals, log: recovered.log, in_flight: None, index_jobs: Vec::new() });
         self.check_entries();
         Ok(())
     }
@@ -294,6 +300,11 @@ impl World {
                 Ok(())
             }
             Step::Close => self.close(),
+            Step::Indexing => self.indexing(),
+            Step::RunIndexJob => {
+                let jobs = std::mem::take(&mut self.process().index_jobs);
+                self.run_alone(Round { jobs, ..Round::default() })
+            }
             Step::Reopen => self.reopen(),
             Step::RecreateNeighbor => {
                 let fs = self.shared_fs();
@@ -346,6 +357,8 @@ impl World {
                 self.power_on_cut = power;
                 self.fs.fail_after(after, fault);
             }
+            // The first sweep only notes that the files have been used.
+            Step::CloseFiles => (0..2).for_each(|_| self.fs.file_cache().close_idle()),
             Step::FailWriteback => self.fs.fail_writeback(".log"),
             Step::Busy { neighbors } => self.busy = neighbors,
             // Room that was taken is none, as where a file system copies on write.
@@ -413,6 +426,28 @@ impl World {
         self.append(self.last().0.next(), 1, 10)?;
         self.plan_after(1)?;
         self.finish_round()
+    }
+
+    /// What a shard does on a tick for a log that has too many unindexed bytes.
+    fn indexing(&mut self) -> Result<(), String> {
+        let process = self.process();
+        if !process.log.is_indexing() {
+            process.log.begin_indexing();
+        }
+        let mut round = Round::default();
+        process.log.continue_indexing(&mut round);
+        process.index_jobs.append(&mut round.jobs);
+        if round.is_empty() {
+            return Ok(());
+        }
+        // The change follows those of the round in flight.
+        self.finish_round()?;
+        self.run_alone(round)
+    }
+
+    /// Runs a round that is no part of the log's plan.
+    fn run_alone(&mut self, round: Round) -> Result<(), String> {
+        self.process().disk.run(vec![round]).map(drop).map_err(|error| error.to_string())
     }
 
     fn plan(&mut self) -> Result<(), String> {

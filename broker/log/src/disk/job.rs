@@ -79,6 +79,7 @@ fn run(
             let (path, bytes) = footer::of_producers(&dir, partition, &start, &producers);
             ("producers", partition, reserve.write(fs, &path, &bytes))
         }
+        Job::Index(job) => ("index files", job.partition, job.run(fs)),
         Job::RemoveGeneration { partition, generation } => {
             let dir = paths::partition_dir(root, partition, generation);
             ("old generation", partition, removed.take_dir(fs, &dir))

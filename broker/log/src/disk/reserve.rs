@@ -4,6 +4,8 @@
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
+use caudal_broker_fs::is_out_of_descriptors;
+
 use super::job::present;
 use crate::limits::RESERVE_BYTES;
 use crate::{Fs, OpenMode, footer, is_no_space, paths};
@@ -22,6 +24,14 @@ impl Reserve {
 
     /// Takes the space, if it is not taken yet and the disk has it.
     pub(super) fn take(&mut self, fs: &dyn Fs) -> io::Result<()> {
+        match self.try_take(fs) {
+            // The next removal tries again.
+            Err(error) if is_out_of_descriptors(&error) => Ok(()),
+            taken => taken,
+        }
+    }
+
+    fn try_take(&mut self, fs: &dyn Fs) -> io::Result<()> {
         if self.taken {
             return Ok(());
         }

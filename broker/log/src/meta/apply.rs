@@ -61,6 +61,11 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
         MetaField::Durable { index, term } | MetaField::LowerDurable { index, term } => {
             (meta.durable_index, meta.durable_term) = (index.0, term.0);
         }
+        MetaField::Indexed { index, term } => {
+            if index.0 > meta.durable_index {
+                (meta.durable_index, meta.durable_term) = (index.0, term.0);
+            }
+        }
         MetaField::Snapshot { index, term } => (meta.snapshot_index, meta.snapshot_term) = (index.0, term.0),
         MetaField::Jumped(to) => meta = jumped(&meta, to),
         MetaField::Guarded { written_ends } => (meta.guarded, meta.written_ends) = (true, *written_ends),

@@ -412,3 +412,44 @@ fn an_unknown_kind_stops_the_log() {
     let error = rig.try_reopen().err().unwrap();
     assert!(error.to_string().contains("entry kind 77"), "{error}");
 }
+
+/// Writes the index file of the active segment, as a shard does.
+fn index(rig: &mut Rig) {
+    rig.mark();
+    assert!(rig.log.begin_indexing());
+    let mut round = crate::Round::default();
+    assert_eq!(rig.log.continue_indexing(&mut round), crate::IndexingStep::Running);
+    rig.disk.run(vec![round]).unwrap();
+    assert_eq!(rig.log.continue_indexing(&mut crate::Round::default()), crate::IndexingStep::Ended);
+}
+
+#[test]
+fn damage_that_a_start_skips_after_a_crash_is_not_served() {
+    let (mut rig, mut script) = (Rig::new(BIG), Script::start());
+    rig.append(&script.batches(8));
+    index(&mut rig);
+    rig.damage(1, payload_at(rig.frames(1)[2].0) + 70, |bytes| bytes[0] ^= 1);
+    assert!(rig.restart().damage.is_empty(), "the frame is not scanned");
+    let (reader, end) = (rig.log.reader(), rig.log.last().2);
+    assert_eq!(reader.read(Offset(0), end, usize::MAX, true).unwrap().next_offset, Offset(6));
+    assert_eq!(ranges(&reader.damage()), [(6, 8)]);
+    rig.append(&script.batches(1));
+    assert!(!rig.log.begin_indexing(), "the next index file would not list the damage");
+}
+
+#[test]
+fn an_index_file_from_before_a_segment_was_sealed_hides_no_entries() {
+    let (mut rig, mut script) = (Rig::new(SMALL), Script::start());
+    rig.append(&script.batches(1));
+    index(&mut rig);
+    let path = paths::index_path(&rig.folder(), 1);
+    let outdated = std::fs::read(&path).unwrap();
+    rig.append(&script.batches(5));
+    rig.mark();
+    // A power cut has brought the file back, and the next segment does not show where this one ends.
+    std::fs::write(&path, outdated).unwrap();
+    let first_of_next = rig.frames(2)[0].1.index;
+    rig.damage(2, SEGMENT_HEADER_BYTES, |bytes| bytes[..40].fill(7));
+    rig.restart();
+    assert_eq!(rig.log.segments()[0].last_index, first_of_next.prev());
+}

@@ -96,8 +96,8 @@ impl<'a> Fold<'a> {
             contents.base == self.tip && end.is_none_or(|frame| ends_before(&contents.tip, &frame))
         });
         let contents = match known {
-            Some(contents) => contents,
-            None => {
+            Some(contents) if end.is_some() || !self.goes_on(found, &contents)? => contents,
+            _ => {
                 let Some(contents) = self.scan_sealed(found, end)? else { return Ok(false) };
                 footer::write(self.fs, self.dir, &header, &contents);
                 contents
@@ -110,6 +110,13 @@ impl<'a> Fold<'a> {
         self.others.push(contents.others);
         self.producers = contents.producers;
         Ok(true)
+    }
+
+    /// Whether the segment has frames after these: its `.idx` file is from the time when it was active.
+    fn goes_on(&self, found: &SegmentFile, contents: &Contents) -> Result<bool, OpenError> {
+        let mut pages = found.pages(self.fs, self.from).map_err(OpenError::io(&found.path))?;
+        let next = pages.get(contents.end, FRAME_HEADER_BYTES).map_err(OpenError::io(&found.path))?;
+        Ok(FrameHeader::parse(next).is_ok_and(|next| contents.tip.is_followed_by(&next)))
     }
 
     /// The content of a segment up to the first frame of the next one. `None` if that frame follows neither this segment nor
@@ -151,6 +158,7 @@ impl<'a> Fold<'a> {
         let mut contents = self
             .checkpoint(found, &mut pages)?
             .unwrap_or_else(|| Contents::empty(self.tip, producers.clone()));
+        let indexed_end = contents.end;
         let end = scan(&mut pages, &mut contents, durable, None).map_err(OpenError::scan(&found.path))?;
         self.lost_end = end != ScanEnd::Whole || end_is_gone;
         self.unread_end = end == ScanEnd::Unread && !end_is_gone;
@@ -168,7 +176,10 @@ impl<'a> Fold<'a> {
         let file = (found.sequence, found.path.clone(), found.file(self.fs).map_err(io)?);
         let mut active =
             Active::new(file, contents, producers, self.config.segment_bytes, written_end).map_err(io)?;
-        active.indexed = self.fs.exists(&paths::index_path(self.dir, found.sequence)).map_err(io)?;
+        let has_index = self.fs.exists(&paths::index_path(self.dir, found.sequence)).map_err(io)?;
+        // A file that was not trusted may describe any entries.
+        active.indexed_to = has_index.then_some(Index(u64::MAX));
+        active.indexed_end = indexed_end;
         if written_end > active.contents.end && !self.lost_end {
             active.clear_rest().and_then(|()| active.file.sync()).map_err(io)?;
             active.synced(active.writes());

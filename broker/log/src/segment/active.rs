@@ -9,8 +9,8 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset};
 use parking_lot::Mutex;
 
-use super::SegmentFacts;
 use super::active_map::ActiveMap;
+use super::{SEGMENT_HEADER_BYTES, SegmentFacts};
 use crate::contents::{Contents, Indexes};
 use crate::gather::Gather;
 use crate::limits::{JOURNAL_WRITE_BYTES_MAX, SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
@@ -72,8 +72,10 @@ pub(crate) struct Active {
     pub(crate) file: Arc<dyn File>,
     pub(crate) live: Arc<ActiveView>,
     pub(crate) contents: Contents,
-    /// Whether there may be an `.idx` file for these frames.
-    pub(crate) indexed: bool,
+    /// No `.idx` file of this segment describes a later entry; `None` if there is no such file.
+    pub(crate) indexed_to: Option<Index>,
+    /// The position from which a start would scan the frames.
+    pub(crate) indexed_end: u64,
     /// The producers before the first frame, needed to count again after a truncation.
     pub(crate) base_producers: ProducerFold,
     /// The length of the file, which is the reserved disk space.
@@ -120,7 +122,8 @@ impl Active {
             file,
             live,
             contents,
-            indexed: false,
+            indexed_to: None,
+            indexed_end: SEGMENT_HEADER_BYTES,
             base_producers,
             allocated,
             tried_length: 0,
@@ -249,9 +252,18 @@ impl Active {
         Ok(contents)
     }
 
+    /// Whether a truncation from this index on must remove the `.idx` file first.
+    pub(crate) fn may_have_indexed(&self, from: Index) -> bool {
+        self.indexed_to.is_some_and(|last| last >= from)
+    }
+
     /// Truncates the segment after `contents`, which are frames of this file. [`Active::clear_rest`] must then clear the
     /// others.
     pub(crate) fn cut(&mut self, contents: Contents) {
+        if self.may_have_indexed(contents.tip.index.next()) {
+            self.indexed_to = None;
+            self.indexed_end = SEGMENT_HEADER_BYTES;
+        }
         self.contents = contents;
         self.copy = None;
         self.live = live((self.sequence, &self.file), self.live.map.clone(), &self.contents);

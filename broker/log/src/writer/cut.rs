@@ -66,6 +66,7 @@ impl Log {
         if let Some(planned) = &mut self.planned {
             planned.limit_sync(from.prev());
         }
+        self.indexing.cancel();
         let cut = self.cut_at(from)?;
         self.appended = match &cut.target {
             Target::Active(contents) => contents.tip,
@@ -104,7 +105,7 @@ impl Log {
         let Some(sealed) = segments.sealed_at(from) else {
             let contents = self.active.contents_before(from).map_err(broken)?;
             let index = paths::index_path(&self.dir, self.active.sequence);
-            let files = if self.active.indexed { vec![vec![index]] } else { Vec::new() };
+            let files = if self.active.may_have_indexed(from) { vec![vec![index]] } else { Vec::new() };
             return Ok(Cut { from, target: Target::Active(Box::new(contents)), files });
         };
         let sequence = sealed.header.sequence;
@@ -164,7 +165,6 @@ impl Log {
         let Some(cut) = self.cut.take() else { return Ok(()) };
         match cut.target {
             Target::Active(contents) => {
-                self.active.indexed = false;
                 self.active.cut(*contents);
                 self.publish_active();
             }
@@ -192,6 +192,7 @@ impl Log {
         let file = (sequence, path.clone(), file);
         self.active = Active::new(file, contents, producers, self.limit(), written_end).map_err(wrong)?;
         self.next = Next::None;
+        self.indexing.retain_sealed(|other| other < sequence);
         let segments = self.shared.segments();
         for gone in segments.sealed.iter().filter(|other| other.header.sequence >= sequence) {
             self.shared.forget(gone.header.sequence);

@@ -156,6 +156,7 @@ impl Log {
     /// Writes the last durable mark; by then everything is synced. It also writes the active segment's index file, so that the
     /// next start need not scan durable frames. A log whose file has only one page gets none.
     pub fn close(&mut self, round: &mut Round) {
+        self.indexing.cancel();
         self.mark.due = true;
         self.plan_mark(self.mark.last_ms, round);
         if self.is_file_missing() {
@@ -186,6 +187,7 @@ impl Log {
     fn wants_mark(&self, now_ms: i64) -> bool {
         self.synced > self.mark.recorded
             && (self.mark.due
+                || self.index_needs_mark()
                 || now_ms.saturating_sub(self.mark.last_ms).saturating_abs() >= DURABLE_MARK_LAG_MS)
     }
 

@@ -133,6 +133,7 @@ impl Log {
             };
             self.start_changed = true;
             self.terms_from(base.index.next());
+            self.indexing.retain_sealed(|sequence| sequence > last.header.sequence);
         }
         self.shared.clean.set_start(&self.start);
         self.removals.append(&mut self.shared.clean.take_obsolete());
@@ -190,8 +191,11 @@ impl Log {
         new.clear_rest().map_err(|error| Fatal::file("write", &next.path, error))?;
         let old = std::mem::replace(&mut self.active, new);
         let contents = Contents { producers, ..old.contents };
+        // A job for the unsealed segment must not replace the complete index file.
+        self.indexing.cancel();
         if self.lists_all_damage(&contents) {
             footer::write(&*self.fs, &self.dir, &header, &contents);
+            self.indexing.note_sealed(header.sequence, contents.end - SEGMENT_HEADER_BYTES);
         }
         let loaded =
             Loaded { file: old.file.clone(), map: old.live.map.get(), indexes: contents.indexes.clone() };

@@ -230,6 +230,7 @@ impl Shard {
         replica_start.clean = open.log.has_clean_range().then(|| open.clean_progress(now));
         self.note_compacted(partition, &open);
         self.tiered.note(partition, &open);
+        self.indexing.count_again();
         let missed = replica_start.lost_end && !may_come_back && open.meta.durable_index <= open.written.0.0;
         self.logs.set(partition, LogState::Open(Box::new(open)));
         if missed {

@@ -167,6 +167,7 @@ impl Shard {
         }
         open.log.append(entries)?;
         open.write_credit.earn(entries.iter().map(|entry| entry.payload.len() as u64).sum());
+        self.indexing.add(entries);
         let last = entries.last().map_or(Index(0), |entry| entry.index);
         open.unsynced.push_back(Unsynced { incarnation, ready, last, meta_round: open.meta_round });
         if open.meta_round > self.rounds || open.has_unwritten() {
