@@ -44,6 +44,7 @@ mod reply;
 mod reports;
 mod shard_message;
 mod shard_state;
+mod sharding;
 mod stats;
 mod tier_event;
 mod transaction_messages;
@@ -76,18 +77,11 @@ pub use placement::ReplicaPlacement;
 pub use reply::{Published, Receipt, Reply, Voter};
 pub use shard_message::ShardMessage;
 use shard_state::ShardState;
+pub use sharding::shard_of;
 pub use stats::{Lag, Led, ShardStats};
 pub use tier_event::{
     CheckCause, TierConditions, TierDone, TierEvent, TierFailure, TierJob, TierOrder, TierOutput, TierWork,
 };
-
-/// The shard of a partition; the control partition is on the first. Nothing on disk depends on it.
-pub fn shard_of(partition: PartitionId, shards: u32) -> ShardId {
-    if partition == PartitionId::CONTROL {
-        return ShardId(0);
-    }
-    ShardId(crc32fast::hash(&partition.to_bytes()) % shards.max(1))
-}
 
 /// What a state machine starts with.
 #[derive(Debug, Clone)]
