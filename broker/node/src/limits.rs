@@ -131,6 +131,10 @@ pub const PEER_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// Unanswered append messages of one partition to one peer.
 pub const PEER_MESSAGES_IN_FLIGHT: usize = 64;
 
+/// The same for a follower that catches up from the disk, whose messages have about 2 MiB. Half of them fill TCP's largest default
+/// send buffer while the follower syncs the others.
+pub const CATCH_UP_MESSAGES_IN_FLIGHT: usize = 4;
+
 /// Seconds for which entries may block a partition because most voters have no space for them. Then its leader gives them up.
 pub const STUCK_SECONDS: u64 = 3;
 

@@ -8,6 +8,7 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_state::{Budgets, Catalog};
 use caudal_proto::peer;
 
+use super::consensus::CatchUpWindows;
 use super::deletions::Deletions;
 use super::demotion::ShardDemotion;
 use super::dirty::DirtyPartitions;
@@ -52,6 +53,7 @@ pub(super) struct ShardState {
     pub(super) demotion: ShardDemotion,
     /// Uncommitted bytes of all partitions together.
     pub(super) uncommitted_bytes: u64,
+    pub(super) catch_up_windows: CatchUpWindows,
     pub(super) elections: ElectionLog,
     pub(super) heartbeats: Heartbeats,
     pub(super) dirty: DirtyPartitions,

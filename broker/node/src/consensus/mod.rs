@@ -35,6 +35,7 @@ mod terms;
 mod wire;
 
 pub use catch_up::CatchUpRead;
+pub(crate) use catch_up::CatchUpWindows;
 pub use group::{Candidacy, Change, Follower, Role};
 pub use guard::Guard;
 pub use proven::proven_changes;

@@ -503,24 +503,6 @@ impl Replica {
         now.extend::<Vec<Message>>(pass);
     }
 
-    /// Takes the entries of one of the [`Ready::catch_up_reads`], from `from` on, with the chain value before them. `entries`
-    /// is empty if they cannot be read.
-    pub fn fetched(&mut self, from: Index, prev: Option<u32>, entries: Vec<Entry>) {
-        let Some(at) = self.reading.iter().position(|(first, _)| *first == from) else { return };
-        let (_, context) = self.reading.swap_remove(at);
-        let read = !entries.is_empty();
-        let bytes = self.raw.mut_store().fetched(from, prev, entries);
-        // Without entries Raft would ask for them again at once, for ever.
-        if read {
-            // All of them go into one message: the rest would have to be read again.
-            let usual = self.raw.raft.max_msg_size;
-            self.raw.raft.max_msg_size = bytes.max(usual);
-            self.raw.on_entries_fetched(context);
-            self.raw.raft.max_msg_size = usual;
-        }
-        self.raw.mut_store().forget_fetched();
-    }
-
     /// Applies a committed change of voters. Returns the new configuration, which must be made durable with its index.
     ///
     /// # Errors

@@ -247,6 +247,11 @@ impl Store {
         self.fetched.iter().map(|entry| sent_bytes(&to_raft(entry))).sum()
     }
 
+    /// Whether the log has an entry that must be read from the disk before it can be sent.
+    pub(super) fn is_only_on_disk(&self, index: Index) -> bool {
+        index <= self.last_index() && self.find_to_send(index.0).is_none()
+    }
+
     pub(super) fn forget_fetched(&mut self) {
         self.fetched = Vec::new();
     }

@@ -25,7 +25,8 @@ impl Partition {
                 self.step(shard, |replica| replica.persisted(ready));
             }
             LogEvent::EntriesRead { incarnation, from, prev, entries } if incarnation == self.incarnation => {
-                self.step(shard, |replica| replica.fetched(from, prev, entries));
+                let window = shard.catch_up_windows.after_read(self.id);
+                self.step(shard, |replica| replica.fetched(from, prev, entries, window));
             }
             // An earlier incarnation of the partition asked for it.
             LogEvent::Persisted { .. } | LogEvent::EntriesRead { .. } => {}

@@ -10,7 +10,7 @@ use caudal_broker_log::{EntryEnd, LogStart};
 
 use super::*;
 use crate::consensus::{FIRST_INDEX, FOUNDING_TERM};
-use crate::limits::RECENT_ENTRIES_BYTES;
+use crate::limits::{CATCH_UP_MESSAGES_IN_FLIGHT, RECENT_ENTRIES_BYTES};
 
 fn raft_start(replica: u64, voters: &[u64]) -> RaftStart {
     RaftStart {
@@ -74,7 +74,7 @@ impl Group {
             self.applied.entry(id).or_default().extend(ready.committed);
             for CatchUpRead { from, to, .. } in ready.catch_up_reads {
                 let read = log.range(from..to).map(|(_, entry)| entry.clone()).take(4);
-                replica.fetched(from, None, read.collect());
+                replica.fetched(from, None, read.collect(), CATCH_UP_MESSAGES_IN_FLIGHT);
             }
         }
     }
@@ -346,7 +346,7 @@ fn a_follower_that_lags_is_fed_apart_from_those_in_step_and_in_order() {
         let payload = Bytes::from(vec![1; bytes]);
         group.replicas.get_mut(&leader).unwrap().propose(Proposal { payload, ..batch(1) }, 1).unwrap();
     };
-    for _ in 0..20 {
+    for _ in 0..60 {
         propose(&mut group, RECENT_ENTRIES_BYTES / 4);
         group.settle();
     }
@@ -385,7 +385,8 @@ fn a_follower_that_lags_is_fed_apart_from_those_in_step_and_in_order() {
     assert!(classes(in_step).all(|class| class == peer::Class::Appends));
     assert!(classes(lags).filter(|class| *class == peer::Class::Bulk).count() >= 4);
     assert_eq!(classes(lags).next_back(), Some(peer::Class::Appends), "it is in step again");
-    assert!(most <= 2, "{most} messages at once: one, and one more with a sign of life");
+    let window = CATCH_UP_MESSAGES_IN_FLIGHT;
+    assert!((window..=window + 1).contains(&most), "{most} at once: the window, and one after a heartbeat");
     group.settle();
     assert_eq!(group.logs[&lags], group.logs[&leader]);
 }
