@@ -20,6 +20,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::accepting::Room;
 use super::meters::ShardMeter;
+use super::socket::round_trip;
 use super::stalls::Outstanding;
 use super::tls::{Proof, Stream};
 use crate::limits;
@@ -93,6 +94,11 @@ impl Connection {
     /// The client's address.
     pub fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    /// The round-trip time to the client, or to a proxy in front of it. Zero if it is not known.
+    pub fn round_trip(&self) -> Duration {
+        self.io.socket().tcp().and_then(round_trip).unwrap_or_default()
     }
 
     /// What the client has proved in its TLS handshake.

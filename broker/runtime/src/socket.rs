@@ -1,5 +1,6 @@
 //! A TCP socket below TLS. It can move to another runtime, and notices when the other side takes no bytes.
 
+mod round_trip;
 mod tracking;
 mod zero_copy;
 
@@ -13,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+pub(crate) use self::round_trip::round_trip;
 pub use self::tracking::ClientSockets;
 pub(crate) use self::tracking::{Role, Tracked};
 use super::background::is_replay_thread;

@@ -47,6 +47,7 @@ fn the_page_of_limits_says_what_holds() {
         ("Unread responses per connection", bytes(RESPONSE_BYTES_MAX)),
         ("Unread responses per client and broker", bytes(RESPONSE_BYTES_PER_CLIENT_MAX)),
         ("gRPC stream window", bytes(STREAM_WINDOW_BYTES as usize)),
+        ("The same from a round-trip time of 2 ms on", bytes(LARGE_STREAM_WINDOW_BYTES as usize)),
         ("Members per group", number(GROUP_MEMBERS_MAX)),
         ("Partitions per group", number(GROUP_PARTITIONS_MAX)),
         ("Groups in each of the 16 partitions of `__groups`", number(GROUPS_MAX)),

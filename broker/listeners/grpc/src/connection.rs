@@ -4,6 +4,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::listener::{Accepted, Connection};
@@ -41,6 +42,12 @@ pub(crate) fn incoming(
         }
     };
     ReceiverStream::new(connections).map(move |accepted| accepted.map(&wrap))
+}
+
+impl GrpcConnection {
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.io.round_trip()
+    }
 }
 
 impl Connected for GrpcConnection {

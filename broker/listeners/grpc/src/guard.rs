@@ -11,6 +11,7 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{ClientConnection, StreamLogin};
 use caudal_broker_api::budget::{Next, Progress, RequestSlot};
 use caudal_broker_api::errors::Refusal;
+use caudal_proto::methods::PRODUCE_STREAM;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use tonic::body::Body;
 use tonic::codegen::Service;
@@ -22,6 +23,7 @@ use super::in_steps::InSteps;
 use super::incoming::Measured;
 use super::status::{status, understood};
 use super::weight::Weight;
+use super::windows::{LargeWindow, LargeWindows};
 use super::{counted, own_body, rest};
 use crate::limits::LONG_FROM_BYTES;
 use crate::{STANDARD_SERVICES, table};
@@ -35,6 +37,8 @@ pub(crate) struct Guarded<S> {
     pub(crate) extensions: Arc<Extensions>,
     /// The names under which REST requests are served without TLS.
     pub(crate) hosts: Arc<[String]>,
+    /// Set if its connections have large windows.
+    pub(crate) large_windows: Option<LargeWindows>,
 }
 
 impl<S> Service<Request<Body>> for Guarded<S>
@@ -106,6 +110,8 @@ where
         // Health and reflection have streams too, and are not among the counted methods.
         let may_last = is_stream || head.uri.path().starts_with("/grpc.");
         let login = may_last.then(|| context.stream_login()).flatten();
+        let is_producer = head.uri.path() == PRODUCE_STREAM.info.path;
+        let _window = self.large_windows.as_ref().filter(|_| is_producer).map(LargeWindows::count);
         let sending = context.watch_progress(&client);
         let progress = context.watch_progress(&client);
         let next = Arc::new(Next::default());
@@ -143,7 +149,8 @@ where
         if slot.answer_bytes() >= LONG_FROM_BYTES {
             (first, body) = context.offload(move || encode(body)).await?;
         }
-        let body = Watched { first, body, progress, slot, login, is_fetch, is_extension: method.is_some() };
+        let is_extension = method.is_some();
+        let body = Watched { first, body, progress, slot, _window, login, is_fetch, is_extension };
         Ok(Response::from_parts(head, Body::new(body)))
     }
 }
@@ -170,6 +177,7 @@ struct Watched {
     progress: Arc<Progress>,
     /// Held until the response is complete.
     slot: Arc<RequestSlot>,
+    _window: Option<LargeWindow>,
     login: Option<StreamLogin>,
     /// Responses with records also wait for the client's other connections.
     is_fetch: bool,
@@ -289,6 +297,7 @@ mod tests {
             context: Arc::new(caudal_broker_api::server::detached().unwrap()),
             extensions: Arc::new(Extensions::new(Vec::new())),
             hosts: Arc::default(),
+            large_windows: None,
         };
         for (path, fields, here) in [
             ("/caudal.v1.ProduceService/Produce", LONG_FROM_FIELDS - 1, true),

@@ -37,6 +37,7 @@ mod table;
 mod transactions;
 pub mod waiting;
 mod weight;
+mod windows;
 
 use std::io;
 use std::net::SocketAddr;
@@ -47,6 +48,9 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::{
     Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
 };
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::ServingStatus;
@@ -54,6 +58,7 @@ use tonic_health::server::HealthReporter;
 
 pub use self::counted::METHODS;
 pub use self::extensions::Extensions;
+use self::windows::LargeWindows;
 
 const STANDARD_SERVICES: [&str; 3] = [
     "grpc.health.v1.Health",
@@ -117,9 +122,29 @@ async fn serve(
     };
     let health = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
     let service = table::Router(health.prepare());
-    let guarded = guard::Guarded { service, context: Arc::clone(&context), extensions, hosts };
+    let large_windows = LargeWindows::default();
+    let near =
+        guard::Guarded { service, context: Arc::clone(&context), extensions, hosts, large_windows: None };
+    let distant = guard::Guarded { large_windows: Some(large_windows.clone()), ..near.clone() };
+
+    // A server has one window size, so connections that get the large one go to a second server.
+    let (to_distant, distant_incoming) = mpsc::channel(limits::LARGE_WINDOWS_MAX);
     let incoming = connection::incoming(connections, |connection| context.accept(PROTOCOL.name, connection));
-    Ok(server().serve_with_incoming_shutdown(guarded, incoming, stopping).await?)
+    let near_incoming = incoming.filter_map(move |accepted| match &accepted {
+        Ok(connection) if large_windows.grant(connection.round_trip()) => {
+            to_distant.try_send(accepted).err().map(|error| error.into_inner())
+        }
+        _ => Some(accepted),
+    });
+    let near =
+        server(limits::STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(near, near_incoming, stopping);
+    let distant = server(limits::LARGE_STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
+        distant,
+        ReceiverStream::new(distant_incoming),
+        context.stopping(),
+    );
+    tokio::try_join!(near, distant)?;
+    Ok(())
 }
 
 async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
@@ -129,11 +154,11 @@ async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
 }
 
 /// The transport's settings; the limits have their reasons.
-fn server() -> Server {
+fn server(stream_window_bytes: u32) -> Server {
     let ping = Duration::from_millis(limits::HTTP2_PING_MS);
     Server::builder()
         .accept_http1(true)
-        .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
+        .initial_stream_window_size(stream_window_bytes)
         .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
         .max_frame_size(limits::HTTP2_FRAME_BYTES_MAX)
         .http2_adaptive_window(Some(false))

@@ -1,5 +1,7 @@
 //! The limits of the gRPC listener, with their reasons. Those of the crates below are re-exported.
 
+use std::time::Duration;
+
 pub use caudal_broker_api::limits::*;
 
 /// The largest gRPC message that the health and reflection services accept.
@@ -47,6 +49,18 @@ pub const WEIGHED_FROM_BYTES: usize = 16 * 1024;
 /// HTTP/2 flow-control window of a stream: what a client may send before the broker reads it. It lies in memory for each
 /// producer that has to wait. A stream carries this much in a round trip at most.
 pub const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// The stream window for distant clients. It equals Linux's largest default send buffer, so TCP is the limit instead.
+pub const LARGE_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+
+/// A client is distant from this round-trip time on, at which [`STREAM_WINDOW_BYTES`] allows 500 MB/s.
+pub const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(2);
+
+/// While this many produce streams of a shard have large windows, new connections get the normal ones.
+pub const LARGE_WINDOWS_MAX: usize = 16;
+
+/// How long a new connection with large windows counts as such a stream. Opening one takes a few round trips.
+pub const LARGE_WINDOW_RESERVATION: Duration = Duration::from_secs(2);
 
 /// HTTP/2 flow-control window of a connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
