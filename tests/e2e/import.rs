@@ -8,6 +8,7 @@ use caudal_proto::v1::{self, FetchFormat};
 use caudal_tests::api::{Api, named};
 use caudal_tests::compaction::EAGER;
 use caudal_tests::import::{SOURCE, Setup, at, bounds};
+use caudal_transfer::import::Target;
 
 fn rejection<T: std::fmt::Debug>(result: Result<T, Error>) -> Option<Reason> {
     result.unwrap_err().reason()
@@ -30,6 +31,50 @@ async fn records_keep_their_offsets_and_times_whatever_the_topic_demands_of_prod
     setup.cluster.brokers[0].restart().unwrap();
     assert_eq!(bounds(import.bounds(0).await), (6, far + 9));
     assert_eq!(setup.consume(far + 9).await, [(7, 7), (11, 11), (12, 12), (19, 19), (far + 1, 5)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_overtake_each_other_are_appended_in_order() {
+    const REQUESTS: i64 = 8;
+    let setup = Setup::start(1, &[]).await;
+    // On a busy machine a request may stop waiting for its predecessor. Then it has no effect.
+    for _ in 0..5 {
+        let start = bounds(setup.import.bounds(0).await).1;
+        let end = start + REQUESTS;
+        let mut requests = tokio::task::JoinSet::new();
+        for offset in (start..end).rev() {
+            let import = setup.import.clone();
+            requests
+                .spawn(async move { bounds(import.append(0, offset, &[at(&[offset], Codec::None)]).await) });
+        }
+        if requests.join_all().await.contains(&(0, end)) {
+            let expected: Vec<_> = (0..end).map(|offset| (offset, offset)).collect();
+            return assert_eq!(setup.consume(end).await, expected);
+        }
+    }
+    panic!("the broker did not wait for earlier requests");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_append_that_overtakes_an_incomplete_one_leaves_no_gap() {
+    // One more than fit into a request, so the first append is incomplete until it is finished.
+    const FIRST: i64 = 10_001;
+    let setup = Setup::start(1, &[]).await;
+    let target = Target::attach(&setup.client, "t", SOURCE.1).await.unwrap();
+    let mut importer = target.importers(0..1).await.unwrap().remove(0);
+    let batches = |offsets: std::ops::Range<i64>| offsets.map(|offset| at(&[offset], Codec::None)).collect();
+    let first_batches = batches(0..FIRST);
+    let second_batches = batches(FIRST..FIRST + 2);
+
+    let first = importer.begin_append(first_batches).unwrap();
+    let mut second = importer.begin_append(second_batches).unwrap();
+    second.wait_for_response().await;
+    assert_eq!(importer.finish_append(first).await.unwrap(), FIRST as u64);
+    assert_eq!(importer.finish_append(second).await.unwrap(), 2);
+
+    let expected: Vec<_> = (0..FIRST + 2).map(|offset| (offset, offset)).collect();
+    assert_eq!(importer.end(), FIRST + 2);
+    assert!(setup.consume(FIRST + 2).await == expected, "records are missing or repeated");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,5 +9,5 @@ mod prepare;
 mod target;
 
 pub use error::Error;
-pub use importer::Importer;
+pub use importer::{Append, Importer};
 pub use target::{Target, TargetSpec, TargetState, finish, state};

@@ -22,6 +22,9 @@ pub const PRODUCE_GRANT_BYTES: u64 = 2 * 1024 * 1024;
 /// Batches that one produce stream may have in flight; until some are answered, the broker reads no more of them.
 pub const PRODUCE_IN_FLIGHT_MAX: usize = 4096;
 
+/// How long an import waits for the log to reach its `expected_end`. An importer overlaps only requests that take less.
+pub const IMPORT_ORDER_WAIT_MS: u64 = 2_000;
+
 /// Plain records in one item of a unary produce: the shard's thread encodes them.
 pub const PLAIN_RECORDS_MAX: usize = 100_000;
 

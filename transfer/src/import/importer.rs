@@ -1,18 +1,54 @@
 //! The import into one partition.
+//!
+//! An append can be sent before earlier ones are complete, with the end that they will reach as its condition. If they do not
+//! reach it, the request has no effect, and is repeated in its turn.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_client::config::BATCH_BYTES_MAX;
 use caudal_client::{ImportedLog, TopicImport};
 use caudal_proto::batch::INFLATE_BYTES_MAX;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::Error;
 use super::prepare::{Limits, Prepared, Rejection, prepare};
+use crate::tasks::joined;
 
 const LIMITS: Limits = Limits { stored: BATCH_BYTES_MAX, decompressed: INFLATE_BYTES_MAX };
 
 /// A request has at most these bytes, or one batch.
 const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 const REQUEST_BATCHES_MAX: usize = 10_000;
+
+/// Appends overlap only while they take less than this. Otherwise they would share a slow link until all of them time out.
+const QUICK_APPEND: Duration = Duration::from_secs(2);
+
+/// The outcome of the first request of an append.
+#[derive(Debug)]
+struct Response {
+    log: Result<ImportedLog, caudal_client::Error>,
+    was_quick: bool,
+}
+
+/// An append whose first request has been sent. Dropping it cancels the request.
+#[derive(Debug)]
+pub struct Append {
+    batches: Vec<Prepared>,
+    /// Empty if there are no batches, or the response has arrived.
+    request: JoinSet<Response>,
+    response: Option<Response>,
+}
+
+impl Append {
+    /// Waits for the response to the first request. This is safe to cancel.
+    pub async fn wait_for_response(&mut self) {
+        if let Some(response) = self.request.join_next().await {
+            self.response = Some(joined(response));
+        }
+    }
+}
 
 /// Imports into one partition. Each call returns when its effect is committed.
 #[derive(Debug)]
@@ -21,12 +57,15 @@ pub struct Importer {
     topic: String,
     partition: i32,
     log: ImportedLog,
+    /// The end after the appends that have begun.
+    sent_end: i64,
+    was_quick: bool,
 }
 
 impl Importer {
     pub(super) async fn open(import: TopicImport, topic: String, partition: i32) -> Result<Importer, Error> {
         let log = import.bounds(partition).await?;
-        Ok(Importer { import, topic, partition, log })
+        Ok(Importer { import, topic, partition, log, sent_end: 0, was_quick: false })
     }
 
     /// The partition.
@@ -51,18 +90,66 @@ impl Importer {
     /// # Errors
     /// [`Error::Batch`] or [`Error::RecordTooLarge`], before anything is appended; [`Error::Client`]; [`Error::Rewound`].
     pub async fn append(&mut self, batches: Vec<Bytes>) -> Result<u64, Error> {
-        let mut pending = self.prepare(batches)?;
+        // An earlier call may have failed or been cancelled.
+        self.sent_end = self.end();
+        let append = self.begin_append(batches)?;
+        self.finish_append(append).await
+    }
+
+    /// The end after all appends that have begun.
+    pub fn expected_end(&self) -> i64 {
+        self.sent_end.max(self.end())
+    }
+
+    /// Whether it is worth beginning an append before earlier ones are finished.
+    pub fn may_overlap(&self) -> bool {
+        self.was_quick
+    }
+
+    /// Sends the records of `batches` from [`Importer::expected_end`] on. Appends must be finished in the order in which they
+    /// began, and before any other call except a trim within the finished ones. After an error the importer must be dropped.
+    ///
+    /// # Errors
+    /// [`Error::Batch`] or [`Error::RecordTooLarge`], before anything is sent.
+    pub fn begin_append(&mut self, batches: Vec<Bytes>) -> Result<Append, Error> {
+        let expected_end = self.expected_end();
+        let batches = self.prepare(batches, expected_end)?;
+        let mut task = JoinSet::new();
+        if let Some(last) = batches.last() {
+            self.sent_end = last.header.last_offset().saturating_add(1);
+            task.spawn(send(self.import.clone(), self.partition, expected_end, request(&batches)));
+        }
+        Ok(Append { batches, request: task, response: None })
+    }
+
+    /// Waits until the records of an append are in the log, sends again what is missing, and returns their number.
+    ///
+    /// # Errors
+    /// [`Error::Client`], [`Error::Rewound`].
+    pub async fn finish_append(&mut self, mut append: Append) -> Result<u64, Error> {
+        append.wait_for_response().await;
+        if let Some(Response { log, was_quick }) = append.response {
+            self.was_quick = was_quick;
+            let log = log?;
+            // A request that overtook an earlier one reports an earlier end. If records were lost, its repetition shows that.
+            if log.end > self.end() {
+                self.log = log;
+            }
+        }
+        let mut pending = append.batches;
         let records = pending.iter().map(|batch| u64::from(batch.header.count.unsigned_abs())).sum();
-        while !pending.is_empty() {
-            let log = self.import.append(self.partition, self.end(), &request(&pending)).await?;
-            self.update(log)?;
+        loop {
             pending.drain(..pending.partition_point(|batch| batch.header.last_offset() < self.end()));
             // Another importer has cut the same records into other batches.
             if pending.first().is_some_and(|batch| batch.header.base_offset < self.end()) {
-                pending = self.prepare(pending.into_iter().map(|batch| batch.bytes))?;
+                pending = self.prepare(pending.into_iter().map(|batch| batch.bytes), self.end())?;
             }
+            if pending.is_empty() {
+                return Ok(records);
+            }
+            let log = self.import.append(self.partition, self.end(), &request(&pending)).await?;
+            self.update(log)?;
         }
-        Ok(records)
     }
 
     /// Moves the end to `offset`, because the source has no records before it that are not imported.
@@ -102,8 +189,8 @@ impl Importer {
         Ok(())
     }
 
-    fn prepare(&self, batches: impl IntoIterator<Item = Bytes>) -> Result<Vec<Prepared>, Error> {
-        prepare(batches, self.end(), LIMITS).map_err(|rejection| {
+    fn prepare(&self, batches: impl IntoIterator<Item = Bytes>, from: i64) -> Result<Vec<Prepared>, Error> {
+        prepare(batches, from, LIMITS).map_err(|rejection| {
             let (topic, partition) = (self.topic.clone(), self.partition);
             match rejection {
                 Rejection::Invalid { offset, cause } => Error::Batch { topic, partition, offset, cause },
@@ -112,6 +199,14 @@ impl Importer {
                 }
             }
         })
+    }
+}
+
+async fn send(import: TopicImport, partition: i32, expected_end: i64, batches: Vec<Bytes>) -> Response {
+    let mut request = std::pin::pin!(import.append(partition, expected_end, &batches));
+    match timeout(QUICK_APPEND, &mut request).await {
+        Ok(log) => Response { log, was_quick: true },
+        Err(_) => Response { log: request.await, was_quick: false },
     }
 }
 

@@ -1,5 +1,6 @@
 //! Copies one partition. The end of the copy is the only checkpoint, so the task can be cancelled at any point.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -12,7 +13,7 @@ use super::limits::{ATTEMPTS, COMPARED_OFFSETS, IDLE_POLLS, RETRY_INTERVAL};
 use super::position::SharedPosition;
 use super::tail::Tail;
 use super::{Error, Event, Migration};
-use crate::import::{Importer, Target};
+use crate::import::{Append, Importer, Target};
 
 /// The task of one partition.
 pub(super) struct PartitionCopy {
@@ -36,6 +37,23 @@ enum Outcome {
     Complete,
     /// The source's log may have changed, and must be compared with the copy again.
     LeaderChanged,
+}
+
+/// A delivery that is being imported. It keeps its share of the fetcher's budget, which limits how many there are.
+struct Pending {
+    /// Without its batches.
+    delivery: Delivery,
+    append: Append,
+    bytes: u64,
+    requested_ms: i64,
+}
+
+impl Pending {
+    fn send(importer: &mut Importer, mut delivery: Delivery, requested_ms: i64) -> Result<Pending, Error> {
+        let batches = std::mem::take(&mut delivery.fetched.batches);
+        let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
+        Ok(Pending { delivery, append: importer.begin_append(batches)?, bytes, requested_ms })
+    }
 }
 
 impl PartitionCopy {
@@ -70,24 +88,29 @@ impl PartitionCopy {
 
     async fn attempt(&mut self) -> Result<Outcome, Error> {
         let mut importer = self.resume().await?;
-        let (mut offset, mut pending, mut leader_epoch, mut idle_polls) = (importer.end(), None, None, 0);
+        let (mut offset, mut leader_epoch, mut idle_polls) = (importer.end(), None, 0);
+        let mut pending = VecDeque::new();
         while self.until.is_none_or(|until| offset < until) {
             let requested_ms = self.migration.now_ms();
-            let (stored, delivery) = tokio::join!(
-                self.store(&mut importer, pending.take()),
-                self.migration.fetcher.fetch(&self.partition, offset)
-            );
-            let delivery = stored.and(delivery)?;
+            let delivery = self.fetch_while_storing(&mut importer, &mut pending, offset).await?;
             let fetched = &delivery.fetched;
             if *leader_epoch.get_or_insert(fetched.leader_epoch) != fetched.leader_epoch {
+                self.store_all(&mut importer, &mut pending).await?;
                 return Ok(Outcome::LeaderChanged);
             }
-            self.check_tombstones(&importer, offset, fetched, requested_ms)?;
-            if fetched.next_offset > offset {
-                (offset, idle_polls) = (fetched.next_offset, 0);
-                pending = Some((delivery, requested_ms));
+            let next_offset = fetched.next_offset;
+            let checked = self.check_tombstones(&importer, offset, fetched, requested_ms);
+            match checked.and_then(|()| Pending::send(&mut importer, delivery, requested_ms)) {
+                Ok(sent) => pending.push_back(sent),
+                Err(error) => {
+                    self.store_all(&mut importer, &mut pending).await?;
+                    return Err(error);
+                }
+            }
+            if next_offset > offset {
+                (offset, idle_polls) = (next_offset, 0);
             } else {
-                self.store(&mut importer, Some((delivery, requested_ms))).await?;
+                self.store_all(&mut importer, &mut pending).await?;
                 idle_polls = IDLE_POLLS.min(idle_polls + 1);
                 if idle_polls == IDLE_POLLS {
                     if self.until.is_some() {
@@ -100,10 +123,32 @@ impl PartitionCopy {
             // Another process may be importing the same partition.
             offset = offset.max(importer.end());
         }
-        self.store(&mut importer, pending).await?;
+        self.store_all(&mut importer, &mut pending).await?;
         importer.advance_to(offset).await?;
         self.position.update(|position| (position.end, position.copied) = (Some(importer.end()), offset));
         Ok(Outcome::Complete)
+    }
+
+    /// Fetches at an offset, and meanwhile completes pending deliveries: the fetch may need their share of the memory budget.
+    /// Returns when the new delivery may be sent.
+    async fn fetch_while_storing(
+        &self,
+        importer: &mut Importer,
+        pending: &mut VecDeque<Pending>,
+        offset: i64,
+    ) -> Result<Delivery, Error> {
+        let mut fetch = std::pin::pin!(self.migration.fetcher.fetch(&self.partition, offset));
+        let delivery = loop {
+            let Some(oldest) = pending.front_mut() else { break fetch.await };
+            tokio::select! {
+                delivery = &mut fetch => break delivery,
+                () = oldest.append.wait_for_response() => self.store_oldest(importer, pending).await?,
+            }
+        };
+        if delivery.is_err() || !importer.may_overlap() {
+            self.store_all(importer, pending).await?;
+        }
+        delivery
     }
 
     /// Finds the end of the copy, checks that the source still continues it, and moves its start to the source's.
@@ -145,16 +190,25 @@ impl PartitionCopy {
         Ok(importer)
     }
 
-    /// Imports a delivery that was requested at the given time, and follows the source's log start.
-    async fn store(&self, importer: &mut Importer, delivery: Option<(Delivery, i64)>) -> Result<(), Error> {
-        let Some((mut delivery, requested_ms)) = delivery else { return Ok(()) };
-        let Fetched { next_offset, offsets, .. } = delivery.fetched;
-        let batches = std::mem::take(&mut delivery.fetched.batches);
-        if !batches.is_empty() {
-            let bytes: usize = batches.iter().map(|batch| batch.len()).sum();
-            self.migration.records.fetch_add(importer.append(batches).await?, Relaxed);
-            self.migration.bytes.fetch_add(bytes as u64, Relaxed);
+    async fn store_all(&self, importer: &mut Importer, pending: &mut VecDeque<Pending>) -> Result<(), Error> {
+        while !pending.is_empty() {
+            self.store_oldest(importer, pending).await?;
         }
+        Ok(())
+    }
+
+    /// Completes the import of the oldest pending delivery, and follows the source's log start.
+    async fn store_oldest(
+        &self,
+        importer: &mut Importer,
+        pending: &mut VecDeque<Pending>,
+    ) -> Result<(), Error> {
+        let Some(Pending { delivery, append, bytes, requested_ms }) = pending.pop_front() else {
+            return Ok(());
+        };
+        let Fetched { next_offset, offsets, .. } = delivery.fetched;
+        self.migration.records.fetch_add(importer.finish_append(append).await?, Relaxed);
+        self.migration.bytes.fetch_add(bytes, Relaxed);
         drop(delivery);
         importer.trim_to(offsets.log_start.min(next_offset)).await?;
         self.position.update(|position| {
@@ -173,7 +227,7 @@ impl PartitionCopy {
         requested_ms: i64,
     ) -> Result<(), Error> {
         let Some(lifetime_ms) = self.tombstone_lifetime_ms else { return Ok(()) };
-        if importer.start() == importer.end() {
+        if importer.start() == importer.expected_end() {
             self.reached(Some(requested_ms));
         } else if fetched.holes
             && self.migration.now_ms().saturating_sub(self.current_at_ms) > lifetime_ms

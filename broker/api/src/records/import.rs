@@ -1,20 +1,24 @@
 //! `Import` and `ListImports`: the records of topics in import mode.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_node::Import;
+use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::watcher::Watcher;
 use caudal_broker_state::{IMPORT_SOURCE, Quota, Topic};
 use caudal_proto::batch::{self, Header};
 use caudal_proto::v1;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Offset;
 use crate::RequestContext;
 use crate::budget::sent_ahead::LOOK;
 use crate::errors::{Refusal, check_count, invalid};
-use crate::limits::{BATCH_BYTES_CEILING, COPY_BELOW_BYTES, ITEMS_PER_REQUEST_MAX};
+use crate::limits::{BATCH_BYTES_CEILING, COPY_BELOW_BYTES, IMPORT_ORDER_WAIT_MS, ITEMS_PER_REQUEST_MAX};
 use crate::topics::locate;
 
 impl RequestContext {
@@ -51,12 +55,33 @@ impl RequestContext {
             advance_to: Offset(request.advance_to),
             trim_to: Offset(request.trim_to),
         };
+        if !import.batches.is_empty() {
+            self.wait_for_earlier_imports(&view, import.expected_end).await;
+        }
         let bounds = self.shards.with(allowed).import(view.id, import).await;
         let (log_start, end) = bounds.map_err(|refusal| locate::addressed(&self.views, refusal))?;
         for (header, bytes) in sizes.iter().take_while(|(header, _)| header.last_offset() < end.0) {
             view.traffic.produced(header.count.unsigned_abs().into(), *bytes);
         }
         Ok(v1::ImportResponse { log_start: log_start.0, end: end.0 })
+    }
+
+    /// An importer may have several requests in flight, and they can overtake each other. This restores their order; without it a
+    /// request would only have no effect.
+    async fn wait_for_earlier_imports(&self, view: &Arc<PartitionView>, expected_end: Offset) {
+        let watcher = Arc::new(Watcher::default());
+        let reached = async {
+            loop {
+                watcher.clear();
+                // Before the check: an earlier change wakes nothing.
+                let _watch = view.watch(self.shard, &watcher, 0);
+                if view.high_watermark() >= expected_end || !view.state().ready || view.is_gone() {
+                    return;
+                }
+                watcher.woken().await;
+            }
+        };
+        let _ = timeout(Duration::from_millis(IMPORT_ORDER_WAIT_MS), reached).await;
     }
 
     /// The topic's limits and timestamp settings do not apply: the source has accepted the batch.
