@@ -186,7 +186,8 @@ pub(super) enum PeerKind {
         boot: Uuid,
         /// The class of its messages.
         class: Class,
-        /// The only shard that gets them; `None` if the two brokers have different numbers of shards.
+        /// The shard that corresponds to the sender's. It gets all the messages if the brokers have equally many shards, and
+        /// otherwise passes them on. `None` if the hello names no shard.
         shard: Option<usize>,
     },
     /// A broker of this cluster, which sends probes.
@@ -285,8 +286,7 @@ pub(super) fn check(hello: &Hello, directory: &Directory, shards: usize) -> Resu
                 }
                 known => known?,
             };
-            let shard = (hello.shards as usize == shards && hello.shard < hello.shards)
-                .then_some(hello.shard as usize);
+            let shard = (hello.shard < hello.shards).then(|| hello.shard as usize % shards);
             Ok(PeerKind::Member { node, uuid, boot, class, shard })
         }
     }

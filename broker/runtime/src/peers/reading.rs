@@ -1,7 +1,7 @@
 //! Reads the connections of other brokers, and passes each message to the shard of its partition.
 //!
-//! Producers wait for answers and new entries, so the shard that they are for reads them itself. The peers' thread reads
-//! everything else. So a shard that waits for its disk does not make other brokers look silent, and entries for a replica that
+//! Producers wait for answers and new entries, so the shards read them. If the sender has another number of shards, they pass
+//! some on to each other. The peers' thread reads everything else. So a shard that waits for its disk does not make other brokers look silent, and entries for a replica that
 //! is far behind do not block a shard.
 
 use std::io;
@@ -32,7 +32,7 @@ pub(super) struct Sender {
     pub(super) boot: Uuid,
     /// The class of its messages.
     pub(super) class: Class,
-    /// The only shard that gets them, if there is one.
+    /// The shard that corresponds to the sender's.
     pub(super) shard: Option<usize>,
     /// Shows that the process lives as long as the connection is read.
     pub(super) lives: Stream,

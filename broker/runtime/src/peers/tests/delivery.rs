@@ -85,6 +85,26 @@ async fn what_producers_wait_for_is_read_by_the_shard_that_it_is_for() {
 }
 
 #[tokio::test]
+async fn the_appends_of_a_broker_with_more_shards_are_spread_over_all_shards() {
+    let (own, theirs) = (4, 6);
+    let mut broker = Broker::start_at(1, "127.0.0.1:0".parse().unwrap(), own as usize);
+    for shard in 0..theirs {
+        let hello = Hello { shard, shards: theirs, ..hello(2, 1, Class::Appends) };
+        let mut puppet = Puppet::admitted(broker.address, &hello).await;
+        broker.reads((shard % own) as usize).await;
+
+        // The shard that reads the connection passes each message to the shard of its partition, in order.
+        let sent = [u64::from(shard), u64::from(shard) + 100];
+        let to_each = |number| (0..own).map(move |home| message(partition_on(home, own), number));
+        let messages = sent.into_iter().flat_map(to_each).collect();
+        puppet.say(&Envelope { messages, ..Envelope::default() }).await;
+        for home in 0..own {
+            assert_eq!(numbers(&broker.messages(home as usize, 2).await), sent);
+        }
+    }
+}
+
+#[tokio::test]
 async fn what_one_pass_has_for_a_broker_travels_in_one_envelope() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut broker = Broker::start(1);
