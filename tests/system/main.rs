@@ -37,6 +37,7 @@ mod kafka;
 mod kill;
 mod kinesis;
 mod leftovers;
+mod links;
 mod migrate;
 mod outages;
 mod page_runner;

@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
 use caudal_broker_node::Input;
 use caudal_broker_node::demotion::limits::STEP_MS;
-use caudal_broker_node::demotion::{Assessment, Observation, Standing, Symptoms, is_hung};
+use caudal_broker_node::demotion::{Assessment, LinkFault, Observation, Standing, Symptoms, is_hung};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -18,7 +18,7 @@ pub use self::reporting::{CAUSES, cause_name, explain};
 use crate::accepting::ClientSockets;
 use crate::isolation::is_isolated;
 use crate::mailbox::{Mail, Mailbox};
-use crate::peers::{Probers, Transport};
+use crate::peers::{MissingLinks, Probers, Transport};
 use crate::problems::ProblemKind;
 use crate::shard::ShardInput;
 use crate::views::Views;
@@ -96,6 +96,7 @@ impl Views {
 /// Never returns. `may_withdraw` is `cluster.demotion`.
 pub async fn watch(views: &Views, transport: &Arc<Transport>, mailboxes: &[Mailbox], may_withdraw: bool) {
     let mut probers = Probers::default();
+    let mut missing_links = MissingLinks::default();
     loop {
         let observed = observe(views, transport, may_withdraw);
         let assessment = Arc::new(transport.monitor.lock().step(&observed));
@@ -120,6 +121,12 @@ pub async fn watch(views: &Views, transport: &Arc<Transport>, mailboxes: &[Mailb
 
         views.isolation.note(observed.is_isolated);
         reporting::report(&views.problems, &observed, &previous, &assessment);
+        let is_reachable = |node: NodeId| {
+            let ends = (node.min(observed.node), node.max(observed.node));
+            views.is_up(node) && assessment.links.get(&ends).is_none_or(|fault| *fault == LinkFault::Slow)
+        };
+        let missing = missing_links.check(&transport.queues(), is_reachable, transport.now_ms());
+        views.problems.replace(ProblemKind::LinksMissing, missing);
         wait_for_next_step(transport.client_sockets(), assessment.own).await;
     }
 }

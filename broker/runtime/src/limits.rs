@@ -189,10 +189,21 @@ pub const PEER_UNACKED_MS: u32 = 5_000;
 
 /// Connections to the peer listener that have not said hello. The oldest is closed for the next one: a broker says
 /// hello at once.
-pub const PEER_HANDSHAKES_MAX: usize = 128;
+pub const PEER_HANDSHAKES_MAX: usize = 256;
 
-/// Connections from brokers of the cluster: each broker opens one for each shard and class.
-pub const PEER_CONNECTIONS_MAX: usize = 2048;
+/// Connections that a broker opens to another one at a time. Otherwise, when a broker starts, the thousands of handshakes of a
+/// large cluster would displace each other.
+pub const PEER_DIALS_AT_ONCE: usize = PEER_HANDSHAKES_MAX / 32;
+
+/// Connections from one broker of the cluster. Each of its shards opens one for each of four classes and one for forwarded
+/// requests, and each can overlap with its replacement.
+pub const PEER_CONNECTIONS_PER_BROKER_MAX: usize = 2 * 5 * SHARDS_MAX as usize;
+
+/// Connections for probes: each broker opens one.
+pub const PEER_PROBERS_MAX: usize = 2048;
+
+/// Health reports connections to a running broker that are missing for this long. Reconnecting takes a few seconds at most.
+pub const PEER_LINKS_MISSING_MS: u64 = 10_000;
 
 /// After this long a broker asks its cluster again about a broker that it does not know.
 pub const PEER_LOOK_MS: u64 = 250;

@@ -29,9 +29,11 @@ mod hello;
 mod incoming;
 mod link;
 mod liveness;
+mod missing_links;
 mod probes;
 mod questions;
 mod queues;
+mod quotas;
 mod reading;
 mod socket;
 mod trouble;
@@ -52,6 +54,7 @@ use uuid::Uuid;
 
 use super::accepting::{ClientSockets, FromBrokers};
 use super::clock::Clock;
+use super::limits::PEER_DIALS_AT_ONCE;
 use super::mailbox::{Mail, Mailbox};
 pub use directory::{Contact, Directory, Me, Membership};
 use envelope::{CLASSES, place};
@@ -60,10 +63,12 @@ pub use hello::{GreetError, PROTOCOL};
 pub use incoming::PeerThread;
 use link::{Link, Route};
 use liveness::Liveness;
+pub(crate) use missing_links::MissingLinks;
 pub(crate) use probes::Probers;
 pub use questions::{Answering, Newcomers, QuestionConnection, Questions};
 use queues::Queues;
 pub use queues::{PeerQueues, QueueReading};
+use quotas::Quotas;
 pub use reading::Incoming;
 use trouble::Troubles;
 
@@ -85,6 +90,7 @@ pub struct Transport {
     pub(crate) monitor: Mutex<Monitor>,
     troubles: Troubles,
     queues: Queues,
+    dials: Quotas,
     mailboxes: Arc<[Mailbox]>,
     clock: Clock,
     from_brokers: Arc<FromBrokers>,
@@ -105,6 +111,7 @@ impl Transport {
             monitor: Mutex::default(),
             troubles: Troubles::default(),
             queues: Queues::default(),
+            dials: Quotas::new(PEER_DIALS_AT_ONCE),
             mailboxes,
             clock,
             from_brokers: Arc::default(),
@@ -208,7 +215,7 @@ impl Transport {
         }
     }
 
-    fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.clock.now().mono_ms
     }
 

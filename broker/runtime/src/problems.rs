@@ -33,6 +33,8 @@ pub enum ProblemKind {
     BudgetNearlyFull,
     /// The owner of a queue cannot act, or its topic was recreated.
     QueueBlocked,
+    /// Some connections to a running broker cannot be opened.
+    LinksMissing,
     /// The broker has peers, but its seeds name none: on an empty disk it would found another cluster.
     NoSeeds,
     /// The broker has no seeds, and another cluster expects a member at its address.
@@ -61,6 +63,7 @@ impl ProblemKind {
         ProblemKind::UploadsBlocked,
         ProblemKind::BudgetNearlyFull,
         ProblemKind::QueueBlocked,
+        ProblemKind::LinksMissing,
         ProblemKind::NoSeeds,
         ProblemKind::OtherCluster,
         ProblemKind::SchemaMissing,
@@ -84,6 +87,7 @@ impl ProblemKind {
             ProblemKind::UploadsBlocked => "uploads-blocked",
             ProblemKind::BudgetNearlyFull => "budget-nearly-full",
             ProblemKind::QueueBlocked => "queue-blocked",
+            ProblemKind::LinksMissing => "links-missing",
             ProblemKind::NoSeeds => "no-seeds",
             ProblemKind::OtherCluster => "other-cluster",
             ProblemKind::SchemaMissing => "schema-missing",

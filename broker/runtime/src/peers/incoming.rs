@@ -23,6 +23,7 @@ use super::directory::Contact;
 use super::frame::{self, Frames};
 use super::hello::{self, HelloRefusal, PeerKind};
 use super::questions::{self, Questions};
+use super::quotas::Quotas;
 use super::reading::{self, Incoming, Sender};
 use super::{Stranger, Transport, probes, socket};
 use crate::lifecycle::{Lifecycle, Phase};
@@ -94,8 +95,8 @@ async fn serve(
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
     let handshakes = Arc::new(Handshakes {
-        members: Arc::new(Semaphore::new(limits::PEER_CONNECTIONS_MAX)),
-        probers: Arc::new(Semaphore::new(limits::PEER_CONNECTIONS_MAX)),
+        members: Quotas::new(limits::PEER_CONNECTIONS_PER_BROKER_MAX),
+        probers: Arc::new(Semaphore::new(limits::PEER_PROBERS_MAX)),
         questioners: Arc::new(Semaphore::new(limits::PEER_QUESTIONERS_MAX)),
         looking: Arc::new(Semaphore::new(1)),
         transport: Arc::clone(&transport),
@@ -147,7 +148,7 @@ struct Handshakes {
     questions: Arc<dyn Questions>,
     acceptor: Acceptor,
     life: Arc<Lifecycle>,
-    members: Arc<Semaphore>,
+    members: Quotas,
     probers: Arc<Semaphore>,
     questioners: Arc<Semaphore>,
     /// Held while the cluster is asked for unknown brokers.
@@ -220,11 +221,12 @@ impl Handshakes {
             return Err(io::Error::other("this broker is shutting down"));
         }
         let directory = &self.transport.directory;
-        let is_member = |uuid| directory.membership().nodes.keys().any(|node| directory.knows(*node, uuid));
-        if !stream.broker().is_some_and(is_member) {
+        let member =
+            |uuid| directory.membership().nodes.keys().copied().find(|node| directory.knows(*node, uuid));
+        let Some(node) = stream.broker().and_then(member) else {
             return Err(io::Error::other("the broker is not a member of the cluster"));
-        }
-        let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX).map_err(io::Error::other)?;
+        };
+        let permit = self.admit_connection(node).map_err(io::Error::other)?;
         self.transport.from_brokers.push(stream, from, permit, self.transport.client_sockets())
     }
 
@@ -259,6 +261,10 @@ impl Handshakes {
         });
     }
 
+    fn admit_connection(&self, member: NodeId) -> Result<OwnedSemaphorePermit, HelloRefusal> {
+        room(&self.members.of(member), limits::PEER_CONNECTIONS_PER_BROKER_MAX)
+    }
+
     fn admit(&self, hello: &Hello) -> Result<Admitted, HelloRefusal> {
         let transport = &self.transport;
         match hello::check(hello, &transport.directory, transport.mailboxes.len())? {
@@ -271,7 +277,7 @@ impl Handshakes {
             }
             PeerKind::Prober { node, uuid, boot } => {
                 transport.liveness.check_twin(node, boot, transport.now_ms())?;
-                Ok(Admitted::Prober(node, uuid, room(&self.probers, limits::PEER_CONNECTIONS_MAX)?))
+                Ok(Admitted::Prober(node, uuid, room(&self.probers, limits::PEER_PROBERS_MAX)?))
             }
             PeerKind::Newcomer { node } => {
                 *transport.unknown_member.lock() = Some(node);
@@ -279,7 +285,7 @@ impl Handshakes {
                 Err(HelloRefusal::UnknownNode { node })
             }
             PeerKind::Member { node, uuid, boot, class, shard } => {
-                let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX)?;
+                let permit = self.admit_connection(node)?;
                 let now = transport.now_ms();
                 let lives = transport.liveness.enter(node, boot, class, &hello.peer_address, now)?;
                 transport.directory.note_hello(node, hello);

@@ -47,6 +47,7 @@ impl Route {
         if !directory.membership().nodes.contains_key(to) {
             return None;
         }
+        let _turn = transport.dials.of(*to).acquire_owned().await.ok()?;
         let mine = Hello {
             shard: shard.0,
             shards: transport.mailboxes.len() as u32,

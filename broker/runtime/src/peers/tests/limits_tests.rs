@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_proto::peer::{Beat, Class, Entry, Envelope, Hello, Message, PartitionStatus, Purpose};
 use prost::Message as _;
 
 use super::puppet::{Puppet, hello};
-use super::rig::{Broker, message, numbers};
+use super::rig::{Broker, contact, membership, message, numbers};
 use crate::limits;
 use crate::mailbox::Mail;
-use crate::peers::{PeerEvent, envelope};
+use crate::peers::{Membership, PeerEvent, envelope};
 
 fn append(number: u64, bytes: usize) -> Message {
     let entry = Entry { data: Bytes::from(vec![7; bytes]), ..Entry::default() };
@@ -27,6 +27,27 @@ fn the_largest_messages_fit_a_frame() {
         envelope::pack(vec![append(1, limits::PEER_ENVELOPE_BYTES - 1), append(2, largest)], Vec::new(), &[]);
     assert!(packed.iter().all(|(_, bytes)| *bytes <= limits::PEER_FRAME_BYTES_MAX / 2));
     const { assert!(limits::COMMAND_BYTES_MAX < limits::PEER_FRAME_BYTES_MAX / 2) };
+}
+
+#[tokio::test]
+async fn every_link_of_30_brokers_with_64_shards_is_accepted() {
+    const BROKERS: i32 = 30;
+    const SHARDS: u32 = 64;
+    assert!(crate::system_limits::raise_files() >= 16_384, "this test needs a higher `ulimit -Hn`");
+    let broker = Broker::start_at(1, "127.0.0.1:0".parse().unwrap(), SHARDS as usize);
+    let nodes = (1..=BROKERS).map(|node| (NodeId(node), contact(node))).collect();
+    broker.transport.set_membership(Membership { nodes, next_node: NodeId(BROKERS + 1), ..membership(1) });
+    let mut links = Vec::new();
+    for node in 2..=BROKERS {
+        for shard in 0..SHARDS {
+            for class in envelope::CLASSES {
+                let hello = Hello { shard, shards: SHARDS, ..hello(node, node as u128, class) };
+                links.push(Puppet::admitted(broker.address, &hello).await);
+            }
+        }
+    }
+    assert_eq!(links.len(), 7424);
+    broker.kill().await;
 }
 
 #[test]
@@ -53,6 +74,7 @@ fn an_envelope_is_closed_when_it_is_full() {
 
 #[tokio::test]
 async fn a_flood_of_silent_connections_keeps_nobody_out() {
+    crate::system_limits::raise_files();
     let mut broker = Broker::start(1);
     let mut silent = Vec::new();
     for _ in 0..3 * limits::PEER_HANDSHAKES_MAX {
