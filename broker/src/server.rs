@@ -245,6 +245,7 @@ fn run_boxed(
         }
     };
     let views = Arc::new(Views::with_remote(shards, RemoteStore::new(&config.remote, folder.root()).into()));
+    views.move_rate.configure(config.move_bytes_per_second);
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
     let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
     let broker = Broker {
@@ -259,7 +260,7 @@ fn run_boxed(
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
         views,
-        catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, config.move_bytes_per_second)),
+        catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock)),
         readers,
         clock,
         transport,

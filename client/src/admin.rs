@@ -12,6 +12,7 @@ mod group_state;
 mod group_wire;
 mod groups;
 mod import;
+mod move_rate;
 mod nodes;
 mod placement;
 mod queue_state;
@@ -43,6 +44,7 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use move_rate::NodeMoveRate;
 pub use nodes::{Demotion, NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};
 pub use queue_state::{

@@ -77,7 +77,7 @@ pub use admin::{
 };
 pub use admin::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,
-    NodeDetails, PartitionPlacement, PinScope, Removal,
+    NodeDetails, NodeMoveRate, PartitionPlacement, PinScope, Removal,
 };
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};

@@ -16,6 +16,8 @@ fn settings_and_pins_are_validated_and_stored() {
         ("balancer set", 2, "required"),
         ("balancer set --mode off", 2, "manual, repair or full"),
         ("balancer set --rate 1KiB", 2, "64KiB"),
+        ("move-rate 0", 1, "1 MiB to 1 TiB"),
+        ("move-rate 2MiB --reset", 2, "cannot be used with"),
         ("balancer set --mode manual --pin-existing --dead-after 1s", 1, "5 seconds"),
         ("balancer set --mode manual --pin-existing --dry-run", 0, "nothing was changed"),
         ("pin", 2, "required"),
@@ -58,7 +60,9 @@ fn changes_are_audited_and_dry_runs_are_not() {
     {
         broker.ok(("cluster", line));
     }
-    for entry in ["mode to repair", "paused the balancer", "pinned all partitions"] {
+    broker.ok("cluster move-rate 2MiB/s");
+    let rate = "move rate of all brokers to 2097152";
+    for entry in ["mode to repair", "paused the balancer", "pinned all partitions", rate] {
         wait::until("the change is audited", || wait::contains(broker.log(), entry));
     }
     assert!(!broker.log().contains("mode to manual"));

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex};
 
 use caudal_harness::{Cluster, Fixture, Process, Signal, wait};
+use caudal_tests::console::assert_page;
 use caudal_tests::load::{PARTITIONS, TOPIC, judge, more_acked, scan, writers};
+use caudal_tests::outcome::Outcome;
 use caudal_tests::sdk;
 use serde_json::Value;
 
@@ -166,6 +168,46 @@ fn a_rebalance_overrides_pins_unless_told_to_keep_them_and_adds_none() {
     cluster.ok(REBALANCE);
     leaders_are([1, 1, 1]);
     assert_eq!(pinned(), 0);
+}
+
+#[test]
+fn the_rate_of_a_running_move_can_be_raised_and_its_remaining_time_is_shown() {
+    const MIB: u64 = 1 << 20;
+    let mut cluster = Fixture::new().setting("cluster.move_bytes_per_second=1MiB").cluster(3);
+    cluster.create_topic("large -p 1 -r 1");
+    // At the configured rate, the move would outlast every wait of this test.
+    cluster.ok("bench produce --topic large --size 256KiB --records 800 --no-verify");
+    let source = cluster.leader("large", 0);
+    let [target, third] = [1, 2].map(|step| (source + step) % 3);
+    let target_node = cluster.brokers[target].node();
+    cluster.ok(format!("cluster move large:0 --to {target_node} --yes"));
+
+    wait::until("the remaining time is known", || {
+        wait::that(cluster.json("cluster balancer status"), |status| {
+            status["remaining_ms"].as_i64() > Some(0)
+        })
+    });
+    wait::until("the status shows it", || wait::contains(cluster.ok("cluster balancer status"), ", about "));
+    assert_page(&cluster.brokers[source], "/", "That will take about ");
+
+    let rates = |document: Value| -> Vec<Option<u64>> {
+        document["nodes"].as_array().unwrap().iter().map(|node| node["bytes_per_second"].as_u64()).collect()
+    };
+    // The broker that gets the request is not the one that copies.
+    assert_eq!(rates(cluster.brokers[third].json("cluster move-rate 1GiB")), [Some(1024 * MIB); 3]);
+    wait::until("the new replica leads", || {
+        wait::equal(
+            cluster.json("cluster partitions large")["partitions"][0]["leader_node"].take(),
+            target_node,
+        )
+    });
+    assert_eq!(rates(cluster.json("cluster move-rate --reset")), [Some(MIB); 3]);
+
+    cluster.brokers[third].kill().unwrap();
+    let partial = cluster.brokers[target].run("cluster move-rate 2MiB --json");
+    let mut changed = rates(partial.json_or_null());
+    changed.sort_unstable();
+    assert_eq!((partial.code, changed), (4, vec![None, Some(2 * MIB), Some(2 * MIB)]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

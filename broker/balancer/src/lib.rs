@@ -9,6 +9,7 @@
 mod backlog;
 mod balancing;
 mod brokers;
+mod estimate;
 pub mod limits;
 mod observations;
 mod pass;
@@ -26,6 +27,7 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_state::{Catalog, Command};
 
 use balancing::Balancing;
+use estimate::Estimate;
 use limits::{IDLE_PASS_MS, PASS_MS};
 use observations::Observations;
 pub use observations::{Cluster, Disk, Leader, Usage};
@@ -38,6 +40,7 @@ pub use voters::control_voters;
 pub struct Reconciler {
     observations: Observations,
     balancing: Balancing,
+    estimate: Estimate,
     pass: Option<Pass>,
     /// When the last pass ended. The planner gets the ticks until the next one.
     ended_ms: u64,
@@ -91,7 +94,9 @@ impl Reconciler {
         let is_complete = pass.advance(&mut Context { observations, cluster, now_ms }, balancing);
         let commands = pass.take_commands();
         if let Some(pass) = self.pass.take_if(|_| is_complete) {
-            self.status = Some(Arc::new(pass.into_status(observations, now_ms)));
+            let mut status = pass.into_status(observations, now_ms);
+            status.remaining_ms = self.estimate.update(status.remaining_bytes(), now_ms);
+            self.status = Some(Arc::new(status));
             self.ended_ms = now_ms;
         }
         commands

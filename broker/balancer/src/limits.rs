@@ -9,6 +9,12 @@ pub const IDLE_PASS_MS: u64 = 5_000;
 /// How often a broker reports its disk space and the sizes of its replicas.
 pub const USAGE_REPORT_MS: u64 = 5_000;
 
+/// The remaining time of moves is estimated from at least two such reports.
+pub const ESTIMATE_SPAN_MS_MIN: u64 = 2 * USAGE_REPORT_MS;
+
+/// Older progress does not count, so that the estimate follows a change of the rate.
+pub const ESTIMATE_SPAN_MS_MAX: u64 = 60_000;
+
 /// Partitions that one slice of work visits. The controller's shard serves no requests meanwhile.
 pub const SLICE_PARTITIONS: usize = 2_000;
 

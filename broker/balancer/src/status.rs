@@ -14,6 +14,8 @@ pub struct Status {
     /// Moves that wait only for a slot, or that this pass has proposed.
     pub queued_moves: u64,
     pub queued_bytes: u64,
+    /// The estimated time for [`Status::remaining_bytes`].
+    pub remaining_ms: Option<u64>,
     pub waits: Vec<Wait>,
     pub brokers: Vec<BrokerStatus>,
 }

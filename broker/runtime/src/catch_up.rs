@@ -5,6 +5,7 @@
 //!   written than it allows, the voter would lag for ever, and the next broker that fails would stop the partition.
 //!   A move can have a limit of its own as well, and Kafka's throttles. These rates limit only the backlog: `write_credit.rs`.
 
+mod move_rate;
 mod write_credit;
 
 use std::collections::BTreeMap;
@@ -24,14 +25,14 @@ use super::readers::{NotRead, Readers};
 use super::shard::{LogRead, ShardInput};
 use super::views::Views;
 use crate::limits::{CATCH_UP_READS_AT_ONCE, MOVE_RATE_CHECK_MS};
+pub use move_rate::MoveRate;
 pub(crate) use write_credit::WriteCredit;
 
 /// Shared by the shards of a broker.
 pub struct CatchUpReader {
     readers: Readers,
     clock: Clock,
-    /// `cluster.move_bytes_per_second`.
-    bytes_per_second: u64,
+    /// For [`MoveRate`].
     rate: Mutex<RateLimit>,
     moves: Mutex<MoveLimits>,
     /// For `leader.replication.throttled.rate`.
@@ -47,6 +48,8 @@ struct Rates {
     own: Option<u64>,
     /// For all throttled moves that this broker leads.
     shared: Option<u64>,
+    /// For all moves that this broker leads.
+    total: u64,
 }
 
 /// Permission for one read, with the limits that are to be charged for it.
@@ -59,10 +62,10 @@ struct Turn<'a> {
 
 impl CatchUpReader {
     /// Nothing is read yet.
-    pub fn new(readers: Readers, clock: Clock, bytes_per_second: u64) -> CatchUpReader {
+    pub fn new(readers: Readers, clock: Clock) -> CatchUpReader {
         let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(CATCH_UP_READS_AT_ONCE)));
         let (moves, leader_rate, throttled) = Default::default();
-        CatchUpReader { readers, clock, bytes_per_second, rate, moves, leader_rate, throttled, room }
+        CatchUpReader { readers, clock, rate, moves, leader_rate, throttled, room }
     }
 
     /// Works on a log's files. Reads for other replicas first wait for memory, and perhaps for their turn.
@@ -116,7 +119,8 @@ impl CatchUpReader {
         let Throttle { leader, follower } = throttled.1.get(&partition).copied().unwrap_or_default();
         let own =
             catalog.placement_of(partition).and_then(|it| it.move_rate).into_iter().chain(follower).min();
-        Rates { own: own.map(|rate| rate.max(1)), shared: leader.map(|rate| rate.max(1)) }
+        let total = views.move_rate.current();
+        Rates { own: own.map(|rate| rate.max(1)), shared: leader.map(|rate| rate.max(1)), total }
     }
 
     async fn wait_for_turn(&self, partition: PartitionId, rates: Rates) -> Turn<'_> {
@@ -130,7 +134,7 @@ impl CatchUpReader {
             Some(rate) => Some(self.wait_for_limit(&self.leader_rate, rate).await),
             None => None,
         };
-        let total = self.wait_for_limit(&self.rate, self.bytes_per_second).await;
+        let total = self.wait_for_limit(&self.rate, rates.total).await;
         Turn { began_ms: due_ms, shared, total }
     }
 

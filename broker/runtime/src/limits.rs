@@ -110,6 +110,9 @@ pub const WRITE_CREDIT_MS: u64 = 10_000;
 /// The lowest value of `cluster.move_bytes_per_second`.
 pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 
+/// The highest override of it, which amounts to no limit.
+pub const MOVE_BYTES_PER_SECOND_MAX: u64 = 1 << 40;
+
 /// One frame from a peer. The largest message is a snapshot with [`PRODUCERS_PER_PARTITION_MAX`] producers and
 /// [`PRODUCER_BATCHES_REMEMBERED`] batches of each; one with [`PEER_MESSAGE_BYTES_MAX`] of entries and a batch of
 /// [`BATCH_BYTES_CEILING`] fits three times.

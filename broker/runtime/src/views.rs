@@ -12,6 +12,7 @@ use caudal_proto::peer::PartitionStatus;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use super::catch_up::MoveRate;
 use super::cleaner::Cleaner;
 use super::demotion::Demotion;
 use super::isolation::Isolation;
@@ -36,6 +37,7 @@ pub struct Views {
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
     pub demotion: Demotion,
+    pub move_rate: MoveRate,
     /// The scrub's progress.
     pub scrub: Scrub,
     /// The cleaner's queue and counters.
@@ -70,6 +72,7 @@ impl Views {
             usage: UsageSources::default(),
             isolation: Isolation::default(),
             demotion: Demotion::new(shards),
+            move_rate: MoveRate::default(),
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),
             uploads: Uploads::default(),

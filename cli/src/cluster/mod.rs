@@ -6,6 +6,7 @@ pub(crate) mod health;
 mod info;
 mod layout;
 mod lost_offsets;
+mod move_rate;
 mod nodes;
 pub(crate) mod outdated;
 mod partitions;
@@ -62,6 +63,7 @@ enum Verb {
     Move(change::MoveArgs),
     MoveStatus(partitions::MoveStatusArgs),
     MoveCancel(change::CancelArgs),
+    MoveRate(move_rate::Args),
     TransferLeader(change::TransferArgs),
     Balance(change::BalanceArgs),
     Rebalance(rebalance::Args),
@@ -87,6 +89,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Move(args) => change::run_move(context, args).await,
         Verb::MoveStatus(args) => partitions::run_move_status(context, args).await,
         Verb::MoveCancel(args) => change::run_cancel(context, args).await,
+        Verb::MoveRate(args) => move_rate::run(context, args).await,
         Verb::TransferLeader(args) => change::run_transfer(context, args).await,
         Verb::Balance(args) => change::run_balance(context, args).await,
         Verb::Rebalance(args) => rebalance::run(context, args).await,

@@ -184,8 +184,8 @@ fn grpc_of_transfers() -> Vec<GrpcCall> {
 }
 
 fn grpc_on_the_cluster() -> Vec<GrpcCall> {
-    let looks =
-        "ListProblems Scrub ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity".split(' ');
+    let looks = "ListProblems Scrub MoveRate ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity"
+        .split(' ');
     let changes =
         "DrainNode RemoveNode UpgradeCluster CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
             .split(' ');
@@ -205,6 +205,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
             with!(v1::VerifyRemotePartitionRequest { topic: TOPIC }),
         ),
         call("DescribeBalancer", &[on_cluster(Describe)], ()),
+        call("MoveRate", &[on_cluster(Alter)], with!(v1::MoveRateRequest { reset: true })),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),
     ];
     calls.extend(looks.map(|method| call(method, &[on_cluster(Describe)], ())));

@@ -7,6 +7,7 @@ mod describe;
 pub(crate) mod levels;
 mod lost_offsets;
 pub(crate) mod members;
+mod move_rate;
 mod moves;
 mod problems;
 mod recover;

@@ -1,6 +1,7 @@
 //! Automatic repair and balancing, on the overview.
 
 use caudal_broker_api::access::{Needs, Operation};
+use caudal_display::duration::show_duration;
 use caudal_display::size::show_size;
 use caudal_proto::v1;
 use maud::{Markup, html};
@@ -45,6 +46,7 @@ fn render(status: &v1::DescribeBalancerResponse) -> Markup {
                         @if is_busy {
                             (plural(status.moves.len(), "move")) " running and " (count(status.queued_moves)) " queued"
                             @if status.remaining_bytes > 0 { ", with " (show_size(status.remaining_bytes)) " left to copy" } "."
+                            @if let Some(ms) = status.remaining_ms { " That will take about " (show_duration(ms.cast_signed())) "." }
                         } @else { "No partition is moving." }
                         @if status.moves.len() > MOVES_SHOWN { " " code { "caudal cluster balancer status" } " lists all of them." }
                     }

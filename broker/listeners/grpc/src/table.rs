@@ -105,6 +105,7 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(RECOVER_REMOTE_TOPIC, Cluster(Alter), async |api, it| api.recover_remote_topic(it).await),
         unary(VERIFY_REMOTE_PARTITION, Cluster(Alter), async |api, it| api.verify_remote_partition(it).await),
         unary(INSPECT_REMOTE_PARTITION, Cluster(Alter), async |api, it| api.inspect_remote(it).await),
+        unary(MOVE_RATE, Cluster(Describe), async |api, it| api.move_rate(it).await),
         unary(THROTTLE_MOVES, Cluster(AlterConfigs), async |api, it| api.throttle_moves(it).await.map(empty)),
         unary(DRAIN_NODE, Cluster(Alter), async |api, it| api.drain_node(it).await.map(empty)),
         unary(REMOVE_NODE, Cluster(Alter), async |api, it| api.remove_node(it).await),

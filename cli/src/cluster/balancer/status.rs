@@ -5,6 +5,7 @@ use std::time::Duration;
 use caudal_client::{BalancerMove, BalancerStatus};
 use serde::Serialize;
 
+use crate::cluster::optional;
 use crate::cluster::topic_partition::numbers;
 use crate::context::{Context, print};
 use crate::counted::counted;
@@ -20,6 +21,7 @@ struct Document {
     pinned_partitions: u64,
     queued_moves: u64,
     remaining_bytes: u64,
+    remaining_ms: Option<i64>,
     moves: Vec<Move>,
     waits: Vec<Wait>,
     nodes: Vec<Node>,
@@ -110,9 +112,13 @@ impl Progress {
 }
 
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
-    let status = context.connect().await?.admin().balancer_status().await;
+    let admin = context.connect().await?.admin();
+    let status = admin.balancer_status().await;
     let about = "cannot get the status from the controller (see `caudal cluster health`)";
-    let document = document(status.map_err(|error| Failure::from(error).about(about))?);
+    let mut document = document(status.map_err(|error| Failure::from(error).about(about))?);
+    if document.remaining_bytes > 0 {
+        document.remaining_ms = optional(context, admin.move_time_remaining()).await.flatten().map(millis);
+    }
     if context.json {
         return context.print_json(&document);
     }
@@ -123,7 +129,9 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     facts.row(["state".to_owned(), state]);
     facts.row(["moves".to_owned(), format!("{} running, {queued_moves} queued", moves.len())]);
     if remaining_bytes > 0 {
-        facts.row(["remaining".to_owned(), show_size(remaining_bytes)]);
+        let time =
+            document.remaining_ms.map(|ms| format!(", about {}", show_duration(ms))).unwrap_or_default();
+        facts.row(["remaining".to_owned(), format!("{}{time}", show_size(remaining_bytes))]);
     }
     context.print_table(&facts)?;
     if !moves.is_empty() {
@@ -172,6 +180,7 @@ fn document(status: BalancerStatus) -> Document {
         pinned_partitions: status.pinned_partitions,
         queued_moves: status.queued_moves,
         remaining_bytes: status.remaining_bytes,
+        remaining_ms: None,
         moves: moves.collect(),
         waits: waits.collect(),
         nodes: nodes.collect(),

@@ -102,6 +102,7 @@ fn on_the_cluster() -> Vec<Case> {
         case(LIST_PROBLEMS, Default::default()),
         case(GET_STATISTICS, with!(v1::GetStatisticsRequest { topics: true })),
         case(SCRUB, Default::default()),
+        case(MOVE_RATE, Default::default()),
         case(MOVE_PARTITION, with!(v1::MovePartitionRequest { topic: READ, to: [9] }))
             .rejected(Reason::UnknownNode),
         case(CANCEL_MOVE, with!(v1::CancelMoveRequest { topic: READ })).rejected(Reason::NoMove),

@@ -51,6 +51,7 @@ impl RequestContext {
             moves: status.moves.iter().filter_map(|it| describe_move(&catalog, it)).collect(),
             queued_moves: status.queued_moves,
             remaining_bytes: status.remaining_bytes(),
+            remaining_ms: status.remaining_ms,
             waits: status
                 .waits
                 .iter()
