@@ -132,6 +132,15 @@ pub trait Map: Send + Sync {
     /// Loads a range into memory, or returns the error that a bad sector causes. Without this, reading the map would raise
     /// SIGBUS later.
     fn populate(&self, position: u64, length: usize) -> io::Result<()>;
+    /// How many bytes of a range's pages are not in the page cache, or are still being read; 0 if the system cannot tell. It never
+    /// waits for the disk.
+    fn uncached_bytes(&self, _position: u64, _length: usize) -> usize {
+        0
+    }
+    /// Like [`Map::populate`] for a range that is not cached. It asks the disk for all of it at once, and for nothing else.
+    fn load(&self, position: u64, length: usize) -> io::Result<()> {
+        self.populate(position, length)
+    }
     /// Copies a range that was written. For a few bytes, that is cheaper than counting a reference to the map.
     fn copy_to(&self, position: u64, buffer: &mut [u8]) {
         buffer.copy_from_slice(&self.slice(position, buffer.len()));

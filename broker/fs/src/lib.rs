@@ -12,3 +12,4 @@ pub use disk_fs::{DiskFs, is_out_of_descriptors};
 pub use file_cache::{ActiveSlot, Cached, FileCache, FileCacheLimit, OpenResources};
 pub use fs::{File, Fs, Location, Map, OpenMode};
 pub use mapped_files::{FOLIO_BYTES_MAX, mapped_file};
+pub use mmap::EvictedPages;

@@ -8,7 +8,8 @@
 
 use std::ffi::{c_int, c_void};
 use std::fs;
-use std::io;
+use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,6 +18,9 @@ use bytes::Bytes;
 use memmap2::{Advice, Mmap, MmapOptions};
 
 use super::{Map, mapped_files};
+
+/// Linux reads at least this much for one `MADV_WILLNEED`, unless a device's read-ahead was lowered.
+const ADVICE_BYTES_MIN: usize = 128 * 1024;
 
 /// The first bytes of a file, mapped.
 ///
@@ -164,6 +168,80 @@ impl Map for FileMap {
             done => done,
         }
     }
+
+    fn uncached_bytes(&self, position: u64, length: usize) -> usize {
+        let start = usize::try_from(position).expect("invariant: positions in a map fit the address space");
+        uncached_bytes(addresses(&self.whole[start..start + length]))
+    }
+
+    fn load(&self, position: u64, length: usize) -> io::Result<()> {
+        let start = usize::try_from(position).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
+        // The kernel shortens the advice to the device's limits, so it is repeated for what may remain. If it has no effect,
+        // the pages are loaded in smaller steps.
+        for skipped in (0..length).step_by(ADVICE_BYTES_MIN) {
+            let _ = self.map.advise_range(Advice::WillNeed, start + skipped, length - skipped);
+        }
+        self.populate(position, length)
+    }
+}
+
+/// How many bytes of the pages at these addresses are not in memory; 0 if the system cannot tell.
+fn uncached_bytes(addresses: Range<usize>) -> usize {
+    let page_bytes = rustix::param::page_size();
+    let mut states = [0_u8; 1024];
+    let mut uncached_pages = 0;
+    let mut start = if addresses.is_empty() { addresses.end } else { page_start(addresses.start) };
+    while start < addresses.end {
+        let pages = (addresses.end - start).div_ceil(page_bytes).min(states.len());
+        let first_page = std::ptr::without_provenance_mut(start);
+        // SAFETY: the call does not access the pages. It writes one byte for each, and `states` has room for them.
+        if unsafe { libc::mincore(first_page, pages * page_bytes, states.as_mut_ptr().cast()) } != 0 {
+            return 0;
+        }
+        uncached_pages += states[..pages].iter().filter(|state| *state & 1 == 0).count();
+        start += pages * page_bytes;
+    }
+    uncached_pages * page_bytes
+}
+
+fn page_start(address: usize) -> usize {
+    address - address % rustix::param::page_size()
+}
+
+fn addresses(slice: &[u8]) -> Range<usize> {
+    slice.as_ptr().addr()..slice.as_ptr().addr() + slice.len()
+}
+
+/// The addresses of slices whose pages have left the page cache since they were read.
+pub struct EvictedPages(Vec<Range<usize>>);
+
+impl EvictedPages {
+    /// `None` if all slices are in memory. They need not belong to a map.
+    pub fn find(slices: &[IoSlice<'_>]) -> Option<EvictedPages> {
+        // The batches of a segment are only a frame header apart, and take one system call together.
+        let mut ranges: Vec<Range<usize>> = Vec::new();
+        for next in slices.iter().map(|slice| addresses(slice)) {
+            match ranges.last_mut() {
+                Some(last) if (last.end..last.end + rustix::param::page_size()).contains(&next.start) => {
+                    last.end = next.end;
+                }
+                _ => ranges.push(next),
+            }
+        }
+        ranges.retain(|range| uncached_bytes(range.clone()) > 0);
+        (!ranges.is_empty()).then_some(EvictedPages(ranges))
+    }
+
+    /// Waits until they are in memory again, or cannot be read.
+    pub fn load(self) {
+        for range in self.0 {
+            let start = page_start(range.start);
+            let first_page = std::ptr::without_provenance_mut(start);
+            let advice = rustix::mm::Advice::LinuxPopulateRead;
+            // SAFETY: the advice changes no content. If the slices are gone, it fails or loads other pages.
+            let _ = unsafe { rustix::mm::madvise(first_page, range.end - start, advice) };
+        }
+    }
 }
 
 impl FileMap {
@@ -216,6 +294,19 @@ mod tests {
         assert_eq!(cut[0], 7);
         file.set_len(4096).unwrap();
         assert_eq!((&kept[..], &cut[..]), (&[7; 4096][..], &[0; 8192][..]));
+    }
+
+    #[test]
+    fn only_pages_that_were_written_or_loaded_are_cached() {
+        const MIB: usize = 1024 * 1024;
+        // The cache has no pages for a hole until it is read.
+        let file = file(&vec![7; 2 * MIB]);
+        file.set_len(16 * MIB as u64).unwrap();
+        let map = FileMap::new(&file, 16 * MIB as u64).unwrap();
+        assert_eq!((map.uncached_bytes(100, MIB), map.uncached_bytes(8 * MIB as u64, 0)), (0, 0));
+        assert_eq!(map.uncached_bytes(100, 16 * MIB - 200), 14 * MIB);
+        map.load(8 * MIB as u64 + 100, MIB - 100).unwrap();
+        assert_eq!(map.uncached_bytes(8 * MIB as u64, MIB), 0);
     }
 
     #[test]

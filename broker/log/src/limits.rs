@@ -19,8 +19,24 @@ pub const PRODUCER_EXPIRY_MS: i64 = 24 * 60 * 60 * 1000;
 /// and setting one forward must not expire producers that still write.
 pub const PRODUCERS_KEPT: usize = 10;
 
-/// How far back from the end of the log a shard's thread reads memory maps by itself; the reader pool reads older bytes.
+/// How far back from the end of the log a shard's thread reads cached bytes by itself; the reader pool reads older ones.
 pub const RECENT_TAIL_BYTES: u64 = 8 * 1024 * 1024;
+
+/// For this many ms after its append, a frame counts as cached without a system call. The kernel evicts the oldest pages first.
+pub const FRESH_TAIL_MS: u64 = 2000;
+
+/// The unit in which uncached bytes are read from the disk. Cloud volumes count a request of up to this size as one operation,
+/// and a sync may have to wait for one.
+pub const LOAD_BLOCK_BYTES: u64 = 256 * 1024;
+
+/// How many files of one read are loaded in advance. The read would have to open further ones a second time.
+pub const LOAD_FILES_MAX: usize = 3;
+
+/// A read of at least this size counts as sequential: twice its size is loaded ahead of it.
+pub const PREFETCH_FROM_BYTES: u64 = 64 * 1024;
+
+/// The most that is loaded ahead of one read.
+pub const PREFETCH_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// Sealed segments of one log that stay in the broker's file cache after a read, and as many clean files. One replay therefore
 /// cannot evict the files of all other logs.

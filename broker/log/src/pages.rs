@@ -7,7 +7,7 @@ use super::{File, Pace};
 use crate::limits::TORN_GAP_BYTES;
 
 /// The smallest read, in bytes.
-const WINDOW_BYTES: usize = 1024 * 1024;
+pub(super) const WINDOW_BYTES: usize = 1024 * 1024;
 
 /// The size of a read if the whole window cannot be read at once.
 const BLOCK_BYTES: usize = 4096;

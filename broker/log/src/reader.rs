@@ -9,7 +9,9 @@ mod by_time;
 mod clean;
 mod entries;
 mod export;
+mod tail;
 mod transactions;
+mod uncached;
 mod uncommitted;
 mod walk;
 
@@ -26,6 +28,7 @@ pub use self::clean::Scanned;
 pub use self::export::{Exported, Fate};
 use self::transactions::Verdict;
 pub use self::transactions::Visibility;
+pub use self::uncached::{Loader, Uncached, UncachedBlock};
 pub use self::uncommitted::UncommittedTail;
 use self::walk::{Step, Walk};
 use super::clean::{Source, clean_bytes};
@@ -41,6 +44,7 @@ use crate::limits::{READ_OMITTED_BYTES_MAX, UNINDEXED_GAP_OFFSETS};
 pub struct Reader {
     shared: Arc<Shared>,
     tail: Option<Arc<uncommitted::Tail>>,
+    loader: Option<Arc<dyn Loader>>,
 }
 
 /// The result of a read.
@@ -95,6 +99,8 @@ struct Request {
     until: Offset,
     limit: ReadLimit,
     cold: bool,
+    /// See [`Walk::only_cached`].
+    cached_at_ms: Option<i64>,
     visibility: Visibility,
 }
 
@@ -110,7 +116,7 @@ pub enum ReadLimit {
 }
 
 impl ReadLimit {
-    fn bytes(self) -> usize {
+    pub fn bytes(self) -> usize {
         let (ReadLimit::About(bytes) | ReadLimit::FirstOrAtMost(bytes) | ReadLimit::AtMost(bytes)) = self;
         bytes
     }
@@ -178,7 +184,7 @@ impl From<ScanError> for ReadError {
 
 impl Reader {
     pub(super) fn new(shared: Arc<Shared>) -> Reader {
-        Reader { shared, tail: None }
+        Reader { shared, tail: None, loader: None }
     }
 
     pub(super) fn shared(&self) -> &Arc<Shared> {
@@ -189,8 +195,8 @@ impl Reader {
     /// least one batch.
     ///
     /// `end` is what the caller may show, at most the high watermark; bytes after it are not returned. The checksum of each
-    /// payload is checked every time. If `cold`, pages are loaded into memory first: always do that except for the [recent
-    /// tail](Reader::is_recent).
+    /// payload is checked every time. If `cold`, pages are loaded into memory first, so that a bad sector is an error.
+    /// It may wait for the disk; [`Reader::read_tail`] does not.
     ///
     /// # Errors
     /// The first batch is damaged (its offsets are marked), `from` lies before the log's start, or the file system fails.
@@ -229,6 +235,11 @@ impl Reader {
         cold: bool,
         visibility: Visibility,
     ) -> Result<ReadBatches, ReadError> {
+        self.read_request(from, Request { end, until: end, limit, cold, cached_at_ms: None, visibility })
+    }
+
+    fn read_request(&self, from: Offset, request: Request) -> Result<ReadBatches, ReadError> {
+        let Request { end, visibility, .. } = request;
         let (end, hold) = match self.hold(end) {
             Err(ReadError::Withdrawn { committed }) if from < committed => (committed, None),
             hold => (end, hold?),
@@ -236,7 +247,7 @@ impl Reader {
         let skips = visibility == Visibility::COMMITTED_RECORDS && from < end;
         let start = if skips { self.shared.omitted().skip(from).min(end) } else { from };
         let mut out = self
-            .read_range(start, Request { end, until: end, limit, cold, visibility }, &mut |_| {})
+            .read_range(start, Request { end, until: end, ..request }, &mut |_| {})
             .map_err(|error| self.or_remote(from, error))?;
         out.has_omitted |= start > from;
         if skips && out.batches.is_empty() && out.omitted_bytes >= READ_OMITTED_BYTES_MAX {
@@ -298,8 +309,8 @@ impl Reader {
         Ok(out)
     }
 
-    /// Whether this process has written the bytes from this offset on recently. Then they are in the cache, and the shard's own
-    /// thread may read them.
+    /// Whether the bytes from this offset on are among the last that this process has written to the log. On a quiet log, that
+    /// may be long ago, so they need not be cached.
     pub fn is_recent(&self, from: Offset) -> bool {
         let layout = self.shared.clean.layout();
         from >= self.shared.recent_from()
@@ -374,12 +385,13 @@ impl Reader {
         &self,
         view: &View,
         known: &Damage,
-        Request { end, until, limit, cold, visibility }: Request,
+        Request { end, until, limit, cold, cached_at_ms, visibility }: Request,
         out: &mut ReadBatches,
         appended: &mut impl FnMut(i64),
     ) -> Result<bool, ReadError> {
         let damaged = |from: Offset, to: Offset| known.from(from).filter(|range| range.first < to);
-        let mut walk = Walk::resume(view, out.next_offset, limit.bytes().saturating_sub(out.bytes), cold);
+        let mut walk = Walk::resume(view, out.next_offset, limit.bytes().saturating_sub(out.bytes), cold)
+            .only_cached(cached_at_ms);
         while out.next_offset < until && limit.allows(out, 1) {
             let bad = match walk.step(end)? {
                 Step::Frame { header, position }

@@ -1,6 +1,7 @@
 //! Reads one clean file. Its summary and its block headers are stored twice, so damage costs only the blocks that it hits.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -159,6 +160,18 @@ impl Batches {
 
     pub(crate) fn not_older_than(self, min_timestamp: i64) -> Batches {
         Batches { min_timestamp, ..self }
+    }
+
+    /// The file's map, the positions of the blocks that the next `bytes` of batches may lie in, and the end of the last block.
+    pub(crate) fn extent(&self, bytes: u64) -> Option<(Arc<dyn Map>, Range<u64>, u64)> {
+        let Loaded { map, length, blocks } = &*self.loaded;
+        let first = blocks.get(self.next_block)?;
+        let file_end = blocks.last()?.end().min(*length);
+        // The read may begin with the last batch of the first block.
+        let estimate = first.end().saturating_add(bytes);
+        let last = blocks.get(blocks.partition_point(|block| block.end() < estimate));
+        let end = last.map_or(file_end, |block| block.end().min(file_end));
+        Some((Arc::clone(map), first.position.min(end)..end, file_end))
     }
 
     /// Adds the damaged blocks that follow directly, so that one repair replaces them all.

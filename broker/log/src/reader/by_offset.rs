@@ -66,7 +66,7 @@ impl Reader {
                 }
                 Err(error) => return Err(error),
             };
-            if let Some(found) = in_segment(&view, next, end, !self.is_recent(next))? {
+            if let Some(found) = first_record(&view, Walk::over_headers(&view, next, true), next, end)? {
                 return Ok(Some(found));
             }
             next = view.next_offset;
@@ -75,13 +75,13 @@ impl Reader {
     }
 }
 
-fn in_segment(
+/// The first record at or after `from` that a walk over a segment finds.
+pub(super) fn first_record(
     view: &View,
+    mut walk: Walk<'_>,
     from: Offset,
     end: Offset,
-    cold: bool,
 ) -> Result<Option<(Offset, Dates)>, ReadError> {
-    let mut walk = Walk::over_headers(view, from, cold);
     let mut reached = Offset(i64::MIN);
     while reached < end.min(view.next_offset) {
         match walk.step(end)? {

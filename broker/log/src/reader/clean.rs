@@ -28,11 +28,13 @@ impl Reader {
     /// # Errors
     /// As [`Reader::read`].
     pub fn scan(&self, from: Offset, until: Offset, max_bytes: usize) -> Result<Scanned, ReadError> {
+        self.load_first(from, max_bytes);
         let request = Request {
             end: Offset(i64::MAX),
             until,
             limit: ReadLimit::About(max_bytes),
             cold: true,
+            cached_at_ms: None,
             visibility: Visibility::COMMITTED_RECORDS,
         };
         let mut append_times = Vec::new();

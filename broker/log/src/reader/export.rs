@@ -46,6 +46,7 @@ impl Reader {
         max_bytes: usize,
         accepts_loss: bool,
     ) -> Result<Exported, ReadError> {
+        self.load_first(range.0, max_bytes);
         loop {
             // A batch from a segment must not pass for committed because a clean file has covered it since.
             let layout = self.shared.clean.layout();
@@ -67,6 +68,7 @@ impl Reader {
             until: end,
             limit: ReadLimit::About(max_bytes),
             cold: true,
+            cached_at_ms: None,
             visibility: Visibility::ALL,
         };
         let mut append_times = Vec::new();

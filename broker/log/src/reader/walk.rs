@@ -7,6 +7,7 @@ use caudal_broker_base::ids::{Index, Offset, Position};
 
 use crate::bookmarks::Bookmark;
 use crate::index::{INDEX_STEP_BYTES, IndexEntry};
+use crate::limits::FRESH_TAIL_MS;
 use crate::pages::{From, Pages, is_bad_sector};
 use crate::scan::resync;
 use crate::segment::SEGMENT_HEADER_BYTES;
@@ -42,8 +43,11 @@ pub(super) struct Walk<'a> {
     chained: bool,
     /// Whether pages are loaded into memory first.
     cold: bool,
+    /// The current time, if the walk must not wait for the disk.
+    cached_at_ms: Option<i64>,
     /// Where the walk will probably end. After that, pages are loaded in small steps.
     expected_end: u64,
+    /// The bytes before this position were loaded, or were found in the cache.
     populated: u64,
 }
 
@@ -68,6 +72,11 @@ impl<'a> Walk<'a> {
         };
         let own_map = if cold { view.map.with_own_count() } else { None };
         Walk { own_map, expected_end: walk.position.saturating_add(bytes as u64), ..walk }
+    }
+
+    /// Given the current time, a step fails with `WouldBlock` instead of waiting for the disk.
+    pub(super) fn only_cached(self, now_ms: Option<i64>) -> Walk<'a> {
+        Walk { cached_at_ms: now_ms, ..self }
     }
 
     /// The end of the frame that the last step has returned.
@@ -100,6 +109,7 @@ impl<'a> Walk<'a> {
             tip,
             chained,
             cold,
+            cached_at_ms: None,
             expected_end: view.end,
             populated: position,
         }
@@ -113,12 +123,41 @@ impl<'a> Walk<'a> {
             return Ok(Step::End);
         }
         let position = self.position;
+        self.require_cached(position + FRAME_HEADER_BYTES as u64)?;
         if let Some(header) = self.header()? {
             self.position += header.frame_bytes();
             (self.tip, self.chained) = (Tip::of(&header), true);
+            self.require_cached(self.position)?;
             return Ok(Step::Frame { header, position });
         }
+        if self.cached_at_ms.is_some() {
+            // The search for the next intact frame reads the file.
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
         self.skip(end)
+    }
+
+    /// In a walk that must not wait, fails unless the bytes before a position are cached.
+    fn require_cached(&mut self, until: u64) -> io::Result<()> {
+        let Some(now_ms) = self.cached_at_ms.filter(|_| until > self.populated) else { return Ok(()) };
+        // Append times never decrease, so everything from a fresh frame on was written since.
+        if self.tip.append_time.abs_diff(now_ms) < FRESH_TAIL_MS {
+            self.populated = u64::MAX;
+            return Ok(());
+        }
+        let start = self.populated;
+        let length = self.step_from(start, until);
+        if self.view.map.uncached_bytes(start, length as usize) > 0 {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        self.populated = start + length;
+        Ok(())
+    }
+
+    /// How many bytes from `start` on are loaded or checked at once, if those before `until` are needed.
+    fn step_from(&self, start: u64, until: u64) -> u64 {
+        let step = self.expected_end.saturating_sub(start).min(POPULATE_BYTES) + POPULATE_SMALL_BYTES;
+        step.max(until - start).min(self.view.end - start)
     }
 
     /// The payload of a frame of this walk.
@@ -185,8 +224,7 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         let start = position.max(self.populated);
-        let step = self.expected_end.saturating_sub(start).min(POPULATE_BYTES) + POPULATE_SMALL_BYTES;
-        let ahead = step.max(position + length - start).min(self.view.end - start);
+        let ahead = self.step_from(start, position + length);
         match self.view.map.populate(start, ahead as usize) {
             Ok(()) => self.populated = start + ahead,
             // The error may be in the bytes after the range, and not in the range itself.
