@@ -244,8 +244,7 @@ fn run_boxed(
             return ended.map(|_| ());
         }
     };
-    let views = Arc::new(Views::with_remote(shards, RemoteStore::new(&config.remote, folder.root()).into()));
-    views.move_rate.configure(config.move_bytes_per_second);
+    let views = views(&config, &folder, shards, &http_server.meters);
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
     let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
     let broker = Broker {
@@ -283,6 +282,13 @@ fn run_boxed(
     threads.join();
     http_server.close();
     broker.outcome(served)
+}
+
+fn views(config: &Config, folder: &Folder, shards: u32, meters: &Meters) -> Arc<Views> {
+    let mut views = Views::with_remote(shards, RemoteStore::new(&config.remote, folder.root()).into());
+    views.move_rate.configure(config.move_bytes_per_second);
+    views.disk_budget = Arc::clone(&meters.disk_budget);
+    Arc::new(views)
 }
 
 fn bind_peer(config: &Config) -> Result<(SocketAddr, std::net::TcpListener), ServeError> {

@@ -50,5 +50,6 @@ mod tiered;
 mod tls;
 mod topics;
 mod transactions;
+mod uncached;
 mod user_keys;
 mod validation;

@@ -40,6 +40,9 @@ pub const READ_AHEAD_FROM_BYTES: usize = FETCH_BYTES_MAX / 64;
 /// A connection moves to a replay thread if it fetches this many bytes of old records at once. Less is not worth the move.
 pub const REPLAY_FROM_BYTES: usize = 32 * 1024;
 
+/// A fetch that has records reads no further partition after this long, if reads are waiting for the disk.
+pub const FETCH_DISK_WAIT_MS: u64 = 500;
+
 /// How long the result of a read ahead waits for its fetch.
 pub const READ_AHEAD_KEPT_MS: u64 = 1_000;
 

@@ -48,6 +48,10 @@ families! {
     THREADS Gauge "caudal_process_threads" "Threads of the process";
     DISK_SIZE Gauge "caudal_disk_size_bytes" "Size of the file system that holds the data directory";
     DISK_FREE Gauge "caudal_disk_free_bytes" "Space available to the broker on that file system";
+    DISK_SATURATED Counter "caudal_disk_saturated_seconds_total" "Time during which the volume was the limit: syncs were far slower than at their best, or background work was throttled";
+    BACKGROUND_BYTES Counter "caudal_disk_background_bytes_total" "Bytes that background work has read from the volume, or that compaction has written to it";
+    BACKGROUND_WAIT Counter "caudal_disk_background_wait_seconds_total" "Time during which background work of a class was waiting for its turn at the volume";
+    BACKGROUND_LIMIT Gauge "caudal_disk_background_limit_bytes" "Bytes per second to which background work is throttled; 0 if it is not";
     BUDGET_USED Gauge "caudal_budget_used" "Usage of a budget that users share; the fullest one, if this broker has several";
     BUDGET_LIMIT Gauge "caudal_budget_limit" "Size of that budget";
     PROBLEMS Gauge "caudal_problems" "Current problems of this broker, by kind; caudal cluster health describes them";

@@ -22,6 +22,7 @@ mod balancer;
 mod budgets;
 mod cluster;
 mod compaction;
+mod disk_budget;
 mod expected;
 mod groups;
 mod partitions;
@@ -93,6 +94,7 @@ impl Collector for MetricsInput {
             cluster::write(broker, &self.stats, &mut writer)?;
             balancer::write(broker, &self.stats, &mut writer)?;
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;
+            disk_budget::write(&self.state.meters.disk_budget, &mut writer)?;
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
             compaction::write(broker, &mut writer)?;
             tiering::write(broker, self.state.clock.now().wall_ms, &mut writer)?;

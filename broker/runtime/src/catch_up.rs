@@ -145,6 +145,8 @@ impl CatchUpReader {
     }
 
     async fn read(&self, read: LogRead) -> Result<(ShardInput, u64), NotRead> {
+        // Before it takes memory that a voter may need.
+        let read = self.readers.load_for_follower(read).await?;
         let room = Arc::clone(&self.room).acquire_owned().await.map_err(|_| NotRead)?;
         let mut input = self.readers.run(move || read.run()).await?;
         let bytes = match &mut input {

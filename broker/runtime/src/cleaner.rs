@@ -15,10 +15,11 @@ pub use self::key_map::KeyMapConfig;
 pub use self::run::{CleanTask, Stepped};
 use super::catch_up::RateLimit;
 use super::clock::Clock;
+use super::disk_budget::Class;
 use super::lifecycle::Lifecycle;
 use super::mailbox::{Mail, Mailbox};
 use super::views::Views;
-use crate::limits::{CLEANER_SLOW_STEP_MS, KEY_MAP_BYTES};
+use crate::limits::KEY_MAP_BYTES;
 
 /// The tasks that wait for the cleaner, and its counters.
 #[derive(Default)]
@@ -126,10 +127,10 @@ impl Worker {
         let (cleaner, mut rate) = (&self.views.cleaner, RateLimit::default());
         while let Some(task) = cleaner.next(self.clock) {
             let shard = caudal_broker_node::shard_of(task.partition, self.views.shards);
-            let mut task = Some(task);
+            let mut task = Some(task.with_loader(self.views.disk_budget.loader(Class::Compaction)));
             while let Some(current) = task.take() {
-                let begun = self.clock.now();
-                let Stepped { rest, input, bytes, removed } = current.step(&self.key_map, begun.wall_ms);
+                let Stepped { rest, input, bytes, written_bytes, removed } =
+                    current.step(&self.key_map, self.clock.now().wall_ms);
                 task = rest;
                 if let Some(input) = input {
                     self.mailboxes[shard.0 as usize].post(&mut vec![Mail::Input(Box::new(input))]);
@@ -137,10 +138,8 @@ impl Worker {
                 cleaner.bytes_read.fetch_add(bytes, Ordering::Relaxed);
                 cleaner.records_removed.fetch_add(removed, Ordering::Relaxed);
                 rate.bytes += bytes;
-                let now_ms = self.clock.now().mono_ms;
-                // A step takes this long only if the disk is busy. Producers then get it for at least half of the time.
-                let slow_ms = Some(now_ms - begun.mono_ms).filter(|ms| *ms >= CLEANER_SLOW_STEP_MS);
-                if !cleaner.pause(rate.wait_ms(now_ms, self.bytes_per_second).max(slow_ms.unwrap_or(0))) {
+                self.views.disk_budget.wait_for(Class::Compaction, written_bytes);
+                if !cleaner.pause(rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second)) {
                     return;
                 }
             }

@@ -96,6 +96,7 @@ fn serve(
         match meters.disk_progress.during(|| disk.run(rounds)) {
             Ok(results) => {
                 meters.rounds.observe(clock.micros() - begun);
+                meters.disk_budget.note_round(clock.micros() - begun);
                 for (shard, result) in shards.into_iter().zip(results) {
                     // A shard that has ended needs no answer.
                     let _ = done[shard.0 as usize].try_send(result);

@@ -32,6 +32,7 @@ pub mod data_format;
 pub mod deleted_files;
 pub mod demotion;
 pub mod disk;
+pub mod disk_budget;
 pub mod disk_space;
 pub mod disk_usage;
 pub mod elections;

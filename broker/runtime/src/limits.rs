@@ -47,6 +47,9 @@ pub const BACKGROUND_NICE: i32 = 5;
 /// After a shard has sent this much to one client, it serves the others first.
 pub const SEND_STEP_BYTES: usize = 256 * 1024;
 
+/// A client whose socket stays full for this long is slow: its next batches may leave the page cache before they are sent.
+pub const SLOW_CLIENT_MS: u64 = 100;
+
 /// Reads that may wait for the reader pool, of all shards; further readers wait to enqueue theirs.
 pub const READS_WAITING_MAX: usize = 1024;
 
@@ -365,9 +368,6 @@ pub const KEY_MAP_OFFSETS_MAX: i64 = 64 * 1024 * 1024;
 
 /// How much the cleaner reads between two checks for a pause or a cancellation.
 pub const CLEANER_STEP_BYTES: usize = 1024 * 1024;
-
-/// After a step of this many ms, the cleaner pauses for as long.
-pub const CLEANER_SLOW_STEP_MS: u64 = 100;
 
 /// A log that has waited this many ms for the cleaner goes before dirtier ones.
 pub const CLEANER_WAIT_MS_MAX: u64 = 10 * 60 * 1000;

@@ -17,6 +17,7 @@ use caudal_broker_log::journal::JournalStats;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::disk_budget::DiskBudget;
 use super::stalls::Stalls;
 use super::watchdog::Progress;
 use groups::GroupsMeter;
@@ -33,6 +34,8 @@ pub struct Meters {
     pub rounds: Histogram,
     /// Whether the disk thread gets through its round.
     pub disk_progress: Progress,
+    /// It learns from the durations of syncs.
+    pub disk_budget: Arc<DiskBudget>,
     /// `None` while the journal is not in use.
     pub journal: Mutex<Option<JournalStats>>,
     /// The consumer groups that this broker coordinates.
@@ -81,6 +84,7 @@ impl Meters {
             shards: (0..shards).map(|_| Arc::new(shard())).collect(),
             rounds: Histogram::default(),
             disk_progress: Progress::default(),
+            disk_budget: Arc::default(),
             journal: Mutex::default(),
             groups: Arc::default(),
         }

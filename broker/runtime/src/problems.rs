@@ -13,6 +13,8 @@ pub enum ProblemKind {
     DiskNearlyFull,
     /// A thread that writes makes no progress.
     Stalled,
+    /// The volume has been at its limit for a while.
+    DiskSaturated,
     /// A segment was deleted while the broker writes to it.
     FileDeleted,
     /// Stored records do not validate.
@@ -53,6 +55,7 @@ impl ProblemKind {
         ProblemKind::DiskFull,
         ProblemKind::DiskNearlyFull,
         ProblemKind::Stalled,
+        ProblemKind::DiskSaturated,
         ProblemKind::FileDeleted,
         ProblemKind::Damaged,
         ProblemKind::ClockApart,
@@ -77,6 +80,7 @@ impl ProblemKind {
             ProblemKind::DiskFull => "disk-full",
             ProblemKind::DiskNearlyFull => "disk-nearly-full",
             ProblemKind::Stalled => "stalled",
+            ProblemKind::DiskSaturated => "disk-saturated",
             ProblemKind::FileDeleted => "file-deleted",
             ProblemKind::Damaged => "damaged",
             ProblemKind::ClockApart => "clock-apart",
@@ -102,6 +106,7 @@ impl ProblemKind {
             self,
             ProblemKind::QueueBlocked
                 | ProblemKind::BudgetNearlyFull
+                | ProblemKind::DiskSaturated
                 | ProblemKind::NoSeeds
                 | ProblemKind::OtherCluster
                 | ProblemKind::RetentionUnconfirmed

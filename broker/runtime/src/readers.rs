@@ -1,9 +1,11 @@
 //! The reader pool: blocking reads outside the shards' threads.
 //!
-//! A shard's thread reads only the recent end of a log by itself, from memory. Everything else is read here, and every batch is
-//! verified each time. A [replay thread](crate::background) reads everything by itself. These threads never wait for the remote store: see [`Cold`].
+//! A shard's thread reads only the recent end of a log by itself, and only from memory. Everything else is read here, and every
+//! batch is verified each time. A [replay thread](crate::background) reads everything by itself. These threads wait neither for
+//! the remote store (see [`Cold`]) nor for the [`DiskBudget`], which loads uncached batches before they are read.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -15,7 +17,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::background::{ReplayThreads, is_replay_thread};
 use super::clock::Clock;
 use crate::cold::{Cold, ColdStats};
+use crate::disk_budget::{Class, DiskBudget};
 use crate::limits;
+use crate::shard::LogRead;
 use crate::views::Views;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -26,6 +30,7 @@ pub struct Readers {
     jobs: mpsc::Sender<Job>,
     clock: Clock,
     cold: Arc<Cold>,
+    disk_budget: Arc<DiskBudget>,
     replay_threads: Arc<ReplayThreads>,
 }
 
@@ -46,12 +51,19 @@ impl Readers {
             let waiting = Arc::clone(&waiting);
             std::thread::Builder::new().name(format!("reader-{number}")).spawn(move || serve(&waiting))?;
         }
-        Ok(Readers { jobs, clock, cold: Cold::new(None, clock), replay_threads: Arc::default() })
+        Ok(Readers {
+            jobs,
+            clock,
+            cold: Cold::new(None, clock),
+            disk_budget: Arc::default(),
+            replay_threads: Arc::default(),
+        })
     }
 
-    /// The same pool, with access to the broker's remote store.
+    /// The same pool, with access to the broker's remote store and disk budget.
     pub fn with_cold(self, views: Arc<Views>) -> Readers {
-        Readers { cold: Cold::new(Some(views), self.clock), ..self }
+        let disk_budget = Arc::clone(&views.disk_budget);
+        Readers { cold: Cold::new(Some(views), self.clock), disk_budget, ..self }
     }
 
     pub fn cold(&self) -> &Arc<Cold> {
@@ -69,6 +81,11 @@ impl Readers {
     /// How many reads wait for a thread.
     pub fn waiting(&self) -> usize {
         self.jobs.max_capacity() - self.jobs.capacity()
+    }
+
+    /// Whether uncached reads of consumers wait for their turn at the disk.
+    pub fn is_disk_busy(&self) -> bool {
+        self.disk_budget.has_backlog(Class::Replay)
     }
 
     /// Runs blocking work. Waits if too many others wait.
@@ -105,18 +122,15 @@ impl Readers {
         let mut passed = ReadBatches::empty(from);
         loop {
             let range @ (from, _) = (passed.next_offset, end);
-            let local = if reader.is_recent(from) {
-                reader.read_visible(range, limit, false, visibility)
-            } else if (reader.log_start()..reader.local_start()).contains(&from) {
-                Err(ReadError::Remote { offset: from })
-            } else if is_replay_thread() {
-                // The thread's other connections get their turn between two partitions of a fetch.
-                tokio::task::yield_now().await;
-                reader.read_visible(range, limit, true, visibility)
-            } else {
-                let reader = Arc::clone(reader);
-                self.run(move || reader.read_visible(range, limit, true, visibility)).await?
-            };
+            let local =
+                if let Some(read) = reader.read_tail(range, limit, visibility, self.clock.now().wall_ms) {
+                    read
+                } else if (reader.log_start()..reader.local_start()).contains(&from) {
+                    Err(ReadError::Remote { offset: from })
+                } else {
+                    // Boxed, or every fetch of a live consumer would carry the memory of this call.
+                    Box::pin(self.read_older(reader, range, limit, visibility)).await?
+                };
             let is_cold = matches!(local, Err(ReadError::Remote { .. }));
             let read = if is_cold { self.cold.read(reader, range, limit, visibility) } else { local };
             let Ok(mut read) = read else { return Ok(read) };
@@ -133,6 +147,71 @@ impl Readers {
         }
     }
 
+    /// Reads local batches outside the shards, once they are in the page cache.
+    async fn read_older(
+        &self,
+        reader: &Arc<Reader>,
+        (from, end): (Offset, Offset),
+        limit: ReadLimit,
+        visibility: Visibility,
+    ) -> Result<Result<ReadBatches, ReadError>, NotRead> {
+        let read = move |reader: &Reader, until: Option<Offset>| {
+            // The blocks after `until` may not be loaded yet. But a gap must come with the batch that follows it.
+            if let Some(until) = until.filter(|until| *until < end) {
+                let read = reader.read_visible((from, until), limit, true, visibility)?;
+                if !read.batches.is_empty() {
+                    return Ok(read);
+                }
+            }
+            reader.read_visible((from, end), limit, true, visibility)
+        };
+
+        // A cached read changes threads only once.
+        let budget = Arc::clone(&self.disk_budget);
+        let attempt = move |reader: &Reader| {
+            let uncached = reader.uncached(from, limit.bytes());
+            let until = uncached.until;
+            let class = if uncached.is_tail { Class::Tail } else { Class::Replay };
+            match budget.load(class, uncached) {
+                None => ControlFlow::Break(read(reader, until)),
+                Some(loading) => ControlFlow::Continue((loading, until)),
+            }
+        };
+        match self.outside_shards(reader, attempt).await? {
+            ControlFlow::Break(read) => Ok(read),
+            ControlFlow::Continue((loading, until)) => {
+                loading.done().await;
+                self.outside_shards(reader, move |reader| read(reader, until)).await
+            }
+        }
+    }
+
+    async fn outside_shards<T: Send + 'static>(
+        &self,
+        reader: &Arc<Reader>,
+        work: impl FnOnce(&Reader) -> T + Send + 'static,
+    ) -> Result<T, NotRead> {
+        if is_replay_thread() {
+            // The thread's other connections get their turn between two partitions of a fetch.
+            tokio::task::yield_now().await;
+            return Ok(work(reader));
+        }
+        let reader = Arc::clone(reader);
+        self.run(move || work(&reader)).await
+    }
+
+    /// Returns the read when the page cache has what it needs.
+    pub(crate) async fn load_for_follower(&self, read: LogRead) -> Result<LogRead, NotRead> {
+        // A voter that fell behind for good would leave its partition one failure from an outage.
+        let class = if read.catch_up_can_wait() == Some(true) { Class::CatchUp } else { Class::Urgent };
+        let budget = Arc::clone(&self.disk_budget);
+        let (loading, read) = self.run(move || (budget.load(class, read.uncached()), read)).await?;
+        if let Some(loading) = loading {
+            loading.done().await;
+        }
+        Ok(read)
+    }
+
     /// The first record at or after `from` and below `end`: its offset and append time.
     ///
     /// # Errors
@@ -146,13 +225,13 @@ impl Readers {
         if let Some(found) = self.cold.record_at(reader, from) {
             return Ok(Ok(Some(found).filter(|(offset, _)| *offset < end)));
         }
-        let found = if reader.is_recent(from) {
-            reader.record_at(from, end)
+        let now_ms = self.clock.now().wall_ms;
+        let found = if let Some(found) = reader.record_in_tail((from, end), now_ms) {
+            found
         } else {
             let reader = Arc::clone(reader);
             self.run(move || reader.record_at(from, end)).await?
         };
-        let now_ms = self.clock.now().wall_ms;
         Ok(found.map(|found| found.map(|(offset, dates)| (offset, dates.since(now_ms)))))
     }
 }

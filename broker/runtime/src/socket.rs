@@ -1,5 +1,6 @@
 //! A TCP socket below TLS. It can move to another runtime, and notices when the other side takes no bytes.
 
+mod evicted;
 mod round_trip;
 mod tracking;
 mod zero_copy;
@@ -14,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use self::evicted::EvictionGuard;
 pub(crate) use self::round_trip::round_trip;
 pub use self::tracking::ClientSockets;
 pub(crate) use self::tracking::{Role, Tracked};
@@ -32,11 +34,18 @@ pub(super) struct Socket {
     stalled: Option<Pin<Box<Sleep>>>,
     /// What it has sent to a client since its task last yielded.
     step_bytes: usize,
+    evictions: EvictionGuard,
 }
 
 impl Socket {
     pub(super) fn new(tcp: TcpStream) -> Socket {
-        Socket { tcp: Some(Tracked::new(tcp)), meter: None, stalled: None, step_bytes: 0 }
+        Socket {
+            tcp: Some(Tracked::new(tcp)),
+            meter: None,
+            stalled: None,
+            step_bytes: 0,
+            evictions: EvictionGuard::default(),
+        }
     }
 
     /// Marks it as a client's connection. That fails while clients are rejected.
@@ -85,10 +94,12 @@ impl Socket {
     }
 
     fn wrote(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        self.step_bytes = match result {
-            Poll::Ready(Ok(bytes)) => self.step_bytes.saturating_add(bytes),
-            _ => 0,
-        };
+        let written = if let Poll::Ready(Ok(bytes)) = result { bytes } else { 0 };
+        self.step_bytes = if result.is_ready() { self.step_bytes.saturating_add(written) } else { 0 };
+        // Only clients are sent slices of maps.
+        if self.meter.is_some() {
+            self.evictions.note_write(cx, result.is_ready().then_some(written));
+        }
         let Some(meter) = self.meter.as_ref().filter(|_| result.is_pending()) else {
             self.stalled = None;
             return result;
@@ -125,6 +136,7 @@ impl AsyncWrite for Socket {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_step(cx));
+        ready!(self.evictions.poll_cached(cx, slices));
         let result = match zero_copy::poll_write(self.tcp()?, cx, slices) {
             Poll::Ready(Some(written)) => Poll::Ready(Ok(written)),
             Poll::Ready(None) => self.pinned()?.poll_write_vectored(cx, slices),

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 pub use self::task::Stage;
 use crate::background::lower_priority;
+use crate::disk_budget::Class;
 use crate::limits::UPLOAD_WORKERS;
 use crate::mailbox::{Mail, Mailbox};
 use crate::problems::ProblemKind;
@@ -100,7 +101,11 @@ struct Worker {
 impl Worker {
     fn serve(&self) {
         lower_priority();
-        while let Some(task) = self.views.uploads.next() {
+        while let Some(mut task) = self.views.uploads.next() {
+            // Only uploaded segments can be deleted.
+            let class =
+                if conditions(&self.views).is_disk_nearly_full { Class::Urgent } else { Class::Upload };
+            task.reader = task.reader.with_loader(self.views.disk_budget.loader(class));
             let result = catch_unwind(AssertUnwindSafe(|| self.run(&task)));
             match result
                 .unwrap_or_else(|_| Err("an internal error occurred; see the broker's log".to_owned().into()))

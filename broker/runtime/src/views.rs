@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::catch_up::MoveRate;
 use super::cleaner::Cleaner;
 use super::demotion::Demotion;
+use super::disk_budget::DiskBudget;
 use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
@@ -38,6 +39,7 @@ pub struct Views {
     pub isolation: Isolation,
     pub demotion: Demotion,
     pub move_rate: MoveRate,
+    pub disk_budget: Arc<DiskBudget>,
     /// The scrub's progress.
     pub scrub: Scrub,
     /// The cleaner's queue and counters.
@@ -73,6 +75,7 @@ impl Views {
             isolation: Isolation::default(),
             demotion: Demotion::new(shards),
             move_rate: MoveRate::default(),
+            disk_budget: Arc::default(),
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),
             uploads: Uploads::default(),

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use super::disk_budget::saturation::Saturation;
 use super::meters::Meters;
 use super::problems::{ProblemKind, Problems};
 use crate::limits::{DISK_LOOK_MS, STALLED_LOOKS};
@@ -43,6 +44,7 @@ impl Progress {
 
 /// Watches the disk thread and the shards for ever.
 pub async fn watch(meters: &Meters, problems: &Problems) {
+    let mut saturation = Saturation::default();
     loop {
         tokio::time::sleep(LOOK).await;
         let threads = meters.shards.iter().map(|shard| &shard.progress).chain([&meters.disk_progress]);
@@ -55,6 +57,8 @@ pub async fn watch(meters: &Meters, problems: &Problems) {
             )
         });
         problems.note(ProblemKind::Stalled, "", text);
+        let text = saturation.look(meters.disk_budget.stats().saturated_us).filter(|_| stalled == 0);
+        problems.note(ProblemKind::DiskSaturated, "", text.map(str::to_owned));
     }
 }
 

@@ -81,7 +81,8 @@ pub enum PollResult {
         /// Whether transactions or compaction left the gap.
         has_omitted: bool,
     },
-    /// There are records, but the next batch does not fit with [`Sizes::Exact`], or other items have passed too many aborted ones.
+    /// There are records, but the next batch does not fit with [`Sizes::Exact`], or other items have passed too many aborted ones
+    /// or have waited too long for the disk.
     NoRoom,
     /// The item cannot be read.
     Refused(Refusal),
@@ -254,6 +255,7 @@ impl Poll<'_> {
             omitted_bytes: 0,
             backlog_bytes: 0,
             is_old: false,
+            began_ms: self.context.clock.now().mono_ms,
             next: Vec::new(),
         };
         let (mut steps, mut misses) = (self.context.steps(), 0);
@@ -333,6 +335,10 @@ impl Poll<'_> {
         if round.omitted_bytes >= limits::FETCH_OMITTED_BYTES_MAX {
             return Ok(PollResult::NoRoom);
         }
+        if self.is_overdue(round) {
+            round.is_cut = true;
+            return Ok(PollResult::NoRoom);
+        }
         let (reader, from, max_bytes) = (readable.reader, item.offset, item.max_bytes.min(round.left));
         let limit = match self.sizes {
             Sizes::About => ReadLimit::About(max_bytes),
@@ -387,6 +393,13 @@ impl Poll<'_> {
         }
     }
 
+    /// Whether to respond with the records read so far. Reading all partitions from a busy disk could outlast the client's timeout.
+    fn is_overdue(&self, round: &Round) -> bool {
+        round.left < self.max_bytes
+            && self.context.clock.now().mono_ms >= round.began_ms + limits::FETCH_DISK_WAIT_MS
+            && self.context.readers.is_disk_busy()
+    }
+
     /// Reads once, or else to the end of an aborted range if the client cannot stop in it.
     async fn read_log(
         &self,
@@ -431,6 +444,7 @@ struct Round {
     /// What was read of partitions that have more records, and whether some of that is older than their recent tails.
     backlog_bytes: usize,
     is_old: bool,
+    began_ms: u64,
     /// The reads that are worth beginning for the next poll, with their ends.
     next: Vec<(Wanted, Offset)>,
 }

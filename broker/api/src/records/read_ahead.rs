@@ -64,6 +64,10 @@ impl ReadAhead {
             if from >= end || reader.is_recent(from) || from < reader.local_start() {
                 return None;
             }
+            // They would queue up before the reads that other consumers are waiting for.
+            if readers.is_disk_busy() {
+                return None;
+            }
             let (readers, weak, (ask, asked)) =
                 (readers.clone(), Arc::downgrade(&reader), oneshot::channel());
             let task = tokio::spawn(async move {

@@ -5,9 +5,10 @@
 //!    expired tombstones. Each file counts as soon as it is complete, the oldest first, so a run may end after any step.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
-use caudal_broker_log::{CleanError, CleanWriter, PieceFacts, ReadError, Reader, StoredBatch};
+use caudal_broker_log::{CleanError, CleanWriter, Loader, PieceFacts, ReadError, Reader, StoredBatch};
 use caudal_proto::batch::{RecordKey, Unpacked};
 
 use super::key_map::{Hashed, KeyMap, KeyMapConfig};
@@ -31,6 +32,7 @@ pub struct CleanTask {
     /// The first batch that cannot be decoded. It may hide older records of the tombstones after it.
     undecodable: Option<Offset>,
     bytes: u64,
+    written_bytes: u64,
     removed: u64,
 }
 
@@ -58,6 +60,8 @@ pub struct Stepped {
     /// How many bytes were read, and how many records removed.
     pub bytes: u64,
     pub removed: u64,
+    /// About how many bytes were written.
+    pub written_bytes: u64,
 }
 
 impl CleanTask {
@@ -79,6 +83,7 @@ impl CleanTask {
             phase,
             undecodable,
             bytes: 0,
+            written_bytes: 0,
             removed: 0,
         }
     }
@@ -86,6 +91,10 @@ impl CleanTask {
     /// Turns the run into a task that only takes the reserve, because the disk may be full by the time of the first run.
     pub(crate) fn only_reserving(self) -> CleanTask {
         CleanTask { phase: Phase::Reserving, ..self }
+    }
+
+    pub(super) fn with_loader(self, loader: Arc<dyn Loader>) -> CleanTask {
+        CleanTask { reader: self.reader.with_loader(loader), ..self }
     }
 
     /// The most urgent task runs first. One that has waited long is more urgent than any other, so none starves.
@@ -105,11 +114,18 @@ impl CleanTask {
         });
         let (partition, number) = (self.partition, self.number);
         let (bytes, removed) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.removed));
+        let written_bytes = std::mem::take(&mut self.written_bytes);
         let (step, rest) = match result {
             Ok(false) => ((self.writer.installed() > installed).then_some(CleanStep::Installed), Some(self)),
             result => (Some(CleanStep::Cleaned { number, result: result.map(drop) }), None),
         };
-        Stepped { rest, input: step.map(|step| ShardInput::Clean(partition, step)), bytes, removed }
+        Stepped {
+            rest,
+            input: step.map(|step| ShardInput::Clean(partition, step)),
+            bytes,
+            removed,
+            written_bytes,
+        }
     }
 
     /// Returns whether the run is complete.
@@ -183,6 +199,7 @@ impl CleanTask {
                 self.removed += batch.header.count.unsigned_abs() as u64;
                 continue;
             }
+            let removed_before = self.removed;
             let (tombstones_to, removed) = (self.tombstones_to(), &mut self.removed);
             let keep = |RecordKey { offset, key, is_tombstone }: RecordKey<'_>| {
                 let is_expired = is_tombstone && Offset(offset) < tombstones_to;
@@ -194,6 +211,9 @@ impl CleanTask {
                 tracing::warn!(partition = %self.partition, offset = %batch.first(), "compaction cannot decode a batch; it is kept, and so are the tombstones after it");
                 self.undecodable = Some(batch.first());
             }
+            let records = u64::from(batch.header.count.unsigned_abs()).max(1);
+            let kept = records.saturating_sub(self.removed - removed_before);
+            self.written_bytes += batch.bytes.len() as u64 * kept / records;
         }
         self.writer.advance(next);
         Ok(())

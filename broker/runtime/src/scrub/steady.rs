@@ -1,4 +1,4 @@
-//! Limits the scrub to a steady rate of bytes.
+//! Limits the scrub to a steady rate of bytes, and to its share of the disk budget.
 
 use std::io;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::catch_up::RateLimit;
 use crate::clock::Clock;
+use crate::disk_budget::Class;
 use crate::views::Views;
 
 /// The pace of the scrub; it also counts the bytes.
@@ -55,6 +56,8 @@ impl Pace for Steady {
             return Err(io::ErrorKind::Interrupted.into());
         }
         state.rate.bytes += bytes as u64;
+        drop(state);
+        self.views.disk_budget.wait_for(Class::Scrub, bytes as u64);
         self.views.scrub.read(bytes);
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{CleanError, Entry, Reader, Rebuild, Stretch};
+use caudal_broker_log::{CleanError, Entry, Reader, Rebuild, Stretch, Uncached};
 use caudal_broker_node::{Input, LogEvent};
 
 use caudal_proto::peer;
@@ -60,14 +60,23 @@ impl LogRead {
         }
     }
 
+    /// What a read for a follower lacks in the page cache. It may open files.
+    pub(crate) fn uncached(&self) -> Uncached {
+        match self.work {
+            Work::CatchUp { can_wait, .. } => {
+                self.reader.uncached_entries(self.from, catch_up_bytes(self.move_rate, can_wait))
+            }
+            Work::ReadClean { range, .. } => self.reader.uncached(range.0, PEER_MESSAGE_BYTES_MAX as usize),
+            _ => Uncached::default(),
+        }
+    }
+
     /// Does the work. Returns as many entries as fit into a message, or none if the files cannot be read.
     pub fn run(self) -> ShardInput {
         let LogRead { partition, from, to, reader, work, move_rate, .. } = self;
         match work {
             Work::CatchUp { incarnation, can_wait } => {
-                let share =
-                    move_rate.filter(|_| can_wait).map_or(u64::MAX, |rate| rate / MOVE_READS_PER_SECOND);
-                let bytes = share.min(CATCH_UP_BYTES as u64) as usize;
+                let bytes = catch_up_bytes(move_rate, can_wait);
                 let (prev, entries) = attempt(|| reader.chained_entries(from, to, bytes)).unwrap_or_default();
                 ShardInput::Machine(Input::Log(
                     partition,
@@ -111,6 +120,11 @@ impl LogRead {
             }
         }
     }
+}
+
+fn catch_up_bytes(move_rate: Option<u64>, can_wait: bool) -> usize {
+    let share = move_rate.filter(|_| can_wait).map_or(u64::MAX, |rate| rate / MOVE_READS_PER_SECOND);
+    share.min(CATCH_UP_BYTES as u64) as usize
 }
 
 /// The result, if there is one. A panic counts as no result: the state machine waits for an answer, and a follower would
