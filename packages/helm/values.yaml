@@ -27,7 +27,8 @@ persistence:
   # Defaults to the cluster's default class. It must provide block storage or local disks, not NFS.
   storageClass: ""
 
-# A broker runs one shard per core of its node, or of its CPU limit. The setting `shards` overrides that.
+# A broker runs one shard per core of its node, or of its CPU limit. Its buffers can grow to half of its node's memory, or of its
+# memory limit. Requests have no effect on either, so set limits on a shared node. The settings `shards` and `memory_bytes` override both.
 resources:
   requests:
     cpu: "1"
@@ -37,6 +38,9 @@ clusterDomain: cluster.local
 
 # By default, brokers prefer different nodes and zones. A value here replaces that.
 affinity: {}
+# Sets each broker's node.rack to its zone, so that replicas are spread across zones and consumers can fetch from their own. It needs
+# the pod label topology.kubernetes.io/zone, which Kubernetes 1.35 and later copy from the node. Without it, the broker does not start.
+zoneAsRack: false
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}

@@ -17,6 +17,7 @@ EVERY_VALUE = {
     "resources": {"limits": {"cpu": "4"}},
     "clusterDomain": "example.org",
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
+    "zoneAsRack": True,
     "nodeSelector": {"disk": "nvme"},
     "tolerations": [{"key": "brokers", "operator": "Exists"}],
     "podAnnotations": {"team": "data"},
@@ -59,6 +60,29 @@ def test_settings_reach_the_broker_unchanged(tmp_path):
         assert re.search(f"^{key} +{re.escape(value)} ", effective, re.M), effective
 
 
+def test_the_default_arguments_name_only_settings_of_older_releases():
+    [container] = render()["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    keys = {word.split("=")[1] for word in container["args"] if word.startswith("--set=")}
+    assert keys == {"security.require", "peer.listen", "node.host", "grpc.advertise", "peer.advertise", "kafka.advertise"}
+
+
+def test_each_broker_can_have_its_zone_as_its_rack(tmp_path):
+    values = {"zoneAsRack": True, "settings": {"kafka.follower_fetching": True}}
+    [container] = render(**values)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    source = {"fieldRef": {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}}
+    [variable] = [one["name"] for one in container["env"] if one["valueFrom"] == source]
+    run(BINARY, "security", "init", cwd=tmp_path)
+
+    def check(zone):
+        words = arguments(container, {"POD_NAME": "caudal-0", variable: zone})
+        return run(BINARY, "serve", "--check", "-c", PACKAGES / "container.toml", *words, cwd=tmp_path)
+
+    assert re.search("^node.rack +eu-west-1b ", check("eu-west-1b"), re.M)
+    # Kubernetes passes a missing label as an empty value.
+    with pytest.raises(AssertionError, match="node.rack=: the value must not be empty"):
+        check("")
+
+
 @pytest.mark.parametrize(
     ("values", "message"),
     [
@@ -67,6 +91,7 @@ def test_settings_reach_the_broker_unchanged(tmp_path):
         ({"replicaCount": 2}, "must be 1 or at least 3"),
         ({"replicaCount": 0}, "minimum"),
         ({"replicas": 5}, "'replicas' not allowed"),
+        ({"zoneAsRack": True, "settings": {"node": {"rack": "a"}}}, "remove node.rack"),
         ({"release": "a.b"}, "choose another release name"),
     ],
 )

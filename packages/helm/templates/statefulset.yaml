@@ -1,6 +1,9 @@
 {{- if eq (int .Values.replicaCount) 2 }}
 {{- fail "replicaCount must be 1 or at least 3: two brokers cannot tolerate a failure" }}
 {{- end }}
+{{- if and .Values.zoneAsRack (contains "--set=node.rack=" (include "caudal.settings" (list "" .Values.settings))) }}
+{{- fail "zoneAsRack sets node.rack for each broker: remove node.rack from settings" }}
+{{- end }}
 {{- $domain := include "caudal.domain" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -55,6 +58,9 @@ spec:
             - --set=grpc.advertise=$(POD_NAME).{{ $domain }}:7171
             - --set=peer.advertise=$(POD_NAME).{{ $domain }}:7172
             - --set=kafka.advertise=$(POD_NAME).{{ $domain }}:9092
+            {{- if .Values.zoneAsRack }}
+            - --set=node.rack=$(ZONE)
+            {{- end }}
             {{- with include "caudal.settings" (list "" .Values.settings) }}
             {{- trim . | nindent 12 }}
             {{- end }}
@@ -63,6 +69,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- if .Values.zoneAsRack }}
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             - name: CAUDAL_CLUSTER_KEY
               valueFrom:
                 secretKeyRef:
