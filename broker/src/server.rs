@@ -16,6 +16,7 @@ mod oidc_keys;
 mod peers;
 pub mod rebuild;
 mod recovery;
+mod resources;
 mod reverted;
 mod secured;
 mod seedless;
@@ -51,11 +52,12 @@ use crate::runtime::peers::{PeerThread, Questions, Transport};
 use crate::runtime::readers::Readers;
 use crate::runtime::remote_store::RemoteStore;
 use crate::runtime::scrub::Scrubber;
+use crate::runtime::sizing::Sizing;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
     clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, memory, open_files,
-    remote_health, system_limits,
+    remote_health,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis, schemas};
@@ -64,6 +66,7 @@ use formation::Unformed;
 use http_server::HttpServer;
 use listeners::Ports;
 use peers::ClusterQuestions;
+use resources::Resources;
 use seedless::Seedless;
 use shards::Shards;
 
@@ -215,9 +218,11 @@ fn run_boxed(
     mut shutdown: Pin<Box<dyn Future<Output = ()> + '_>>,
     on_ready: Box<dyn FnOnce(Ready) + '_>,
 ) -> Result<(), ServeError> {
-    let (files, shards) = (system_limits::raise_files(), shard_count(&config));
+    let resources = Resources::find(&config);
+    let (sizing, shards) = (resources.sizing, resources.sizing.shards);
     let mut folder = open_folder(&config)?;
     let ports = Ports::bind(&config, shards)?;
+    let (connections, replica_limit) = resources.derive_limits(&ports);
     let (peer, peer_listener) = bind_peer(&config)?;
     let (grpc, endpoints) = (ports.grpc(), ports.advertised());
     let kafka_address = endpoints.get(kafka::PROTOCOL.name).map(|addresses| addresses.join(","));
@@ -228,9 +233,9 @@ fn run_boxed(
     let http_server = HttpServer::open(&config, shards, clock, &tls)?;
     let life = &http_server.life;
     let _renewing = renewal.map(|tls| tls.start(clock, life)).transpose().map_err(ServeError::Thread)?;
-    let mailboxes: Arc<[Mailbox]> = (0..shards).map(|_| Mailbox::default()).collect();
+    let mailboxes: Arc<[Mailbox]> = (0..shards).map(|_| Mailbox::new(sizing)).collect();
     let bound = (peer, kafka_address.clone());
-    let transport = peers::transport(&config, (uuid, &tls), bound, Arc::clone(&mailboxes), clock);
+    let transport = peers::transport(&config, (uuid, &tls), bound, (Arc::clone(&mailboxes), sizing), clock);
     let (cluster_questions, others) = answer_brokers(peer_listener, &transport, &config, &folder, life)?;
     let address = config.grpc_address(grpc);
     let begin =
@@ -244,22 +249,18 @@ fn run_boxed(
             return ended.map(|_| ());
         }
     };
-    let views = views(&config, &folder, shards, &http_server.meters);
+    let views = views(&config, &folder, sizing, &http_server.meters);
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
-    let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
+    let readers = start_readers(clock, &views)?;
+    let catch_up = CatchUpReader::new(readers.clone(), clock, sizing.catch_up_reads());
+    let about = about(&config, (&home, &folder), (&address, endpoints), &transport, seedless.as_ref());
     let broker = Broker {
-        about: Arc::new(about(
-            &config,
-            (&home, &folder),
-            (&address, endpoints),
-            &transport,
-            seedless.as_ref(),
-        )),
+        about: Arc::new(about),
         identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
         views,
-        catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock)),
+        catch_up: Arc::new(catch_up),
         readers,
         clock,
         transport,
@@ -267,8 +268,8 @@ fn run_boxed(
         seedless,
         cluster_questions,
         mailboxes,
-        connections: ports.connections_each(files),
-        replica_limit: system_limits::replicas(files, system_limits::memory_maps()),
+        connections,
+        replica_limit,
         journal: JournalPermit::default(),
         config,
         folder,
@@ -284,8 +285,8 @@ fn run_boxed(
     broker.outcome(served)
 }
 
-fn views(config: &Config, folder: &Folder, shards: u32, meters: &Meters) -> Arc<Views> {
-    let mut views = Views::with_remote(shards, RemoteStore::new(&config.remote, folder.root()).into());
+fn views(config: &Config, folder: &Folder, sizing: Sizing, meters: &Meters) -> Arc<Views> {
+    let mut views = Views::with_remote(sizing, RemoteStore::new(&config.remote, folder.root()).into());
     views.move_rate.configure(config.move_bytes_per_second);
     views.disk_budget = Arc::clone(&meters.disk_budget);
     Arc::new(views)
@@ -389,10 +390,9 @@ async fn until<T, E>(
     }
 }
 
-fn shard_count(config: &Config) -> u32 {
-    let cores =
-        || std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
-    if config.shards == 0 { cores() } else { config.shards }
+fn start_readers(clock: Clock, views: &Arc<Views>) -> Result<Readers, ServeError> {
+    let readers = Readers::with_threads(clock, views.sizing.reader_threads()).map_err(ServeError::Thread)?;
+    Ok(readers.with_cold(Arc::clone(views)))
 }
 
 /// What the threads of a broker share.
@@ -415,7 +415,7 @@ struct Broker {
     transport: Arc<Transport>,
     cluster_questions: Arc<ClusterQuestions>,
     identity: Identity,
-    /// How many connections one shard may have at a time.
+    /// How many connections one listener may have at a time.
     connections: usize,
     replica_limit: ReplicaLimit,
 }

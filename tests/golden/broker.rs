@@ -73,6 +73,7 @@ impl Broker {
                 group_partitions,
                 replica_limit: Default::default(),
                 follower_fetching: false,
+                memory: Default::default(),
             };
             Shard::new(ShardOptions {
                 node,

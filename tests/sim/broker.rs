@@ -180,6 +180,7 @@ fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
         group_partitions: GROUP_PARTITIONS,
         replica_limit: Default::default(),
         follower_fetching,
+        memory: Default::default(),
     }
 }
 

@@ -69,6 +69,11 @@ impl Said {
         self.bytes.extend([&length[1..], &[kind, flags], &stream.to_be_bytes()[..], payload].concat());
     }
 
+    /// All bytes of the connection, for a client that does not wait for the broker's settings.
+    pub fn with_preface(&self) -> Vec<u8> {
+        [PREFACE, &[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0], &self.bytes].concat()
+    }
+
     /// Says it to a broker, as far as that listens, and reads no answer.
     pub fn to(&self, address: &str) -> TcpStream {
         let mut connection = TcpStream::connect(address).unwrap();

@@ -38,6 +38,7 @@ mod kill;
 mod kinesis;
 mod leftovers;
 mod links;
+mod memory;
 mod migrate;
 mod outages;
 mod page_runner;

@@ -15,6 +15,9 @@ pub const PRODUCE_WINDOW_BYTES: u64 = BATCH_BYTES_CEILING as u64 + PRODUCE_GRANT
 /// a few producers use it up, each of the others may still send its equal share.
 pub const STREAMED_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
+/// The same with the least memory: two batches of the default maximum size.
+pub const STREAMED_BYTES_MIN: u64 = 2 * 1024 * 1024;
+
 /// A produce stream grants bytes in steps of this size. Steps are large enough to cost nothing, and small enough that a batch
 /// of [`BATCH_BYTES_CEILING`] always fits once the stream's earlier ones are answered.
 pub const PRODUCE_GRANT_BYTES: u64 = 2 * 1024 * 1024;
@@ -74,13 +77,10 @@ pub const SKIP_LOST_WAIT_MS: u64 = 25_000;
 /// How often it checks meanwhile.
 pub const SKIP_LOST_CHECK_MS: u64 = 50;
 
-/// Threads of the reader pool that may inflate at a time: the others stay free for reads.
-pub const INFLATING_AT_ONCE: usize = READER_THREADS / 2;
-
 /// Threads that validate batches against schemas. Each holds one decompressed batch.
 pub const VALIDATING_AT_ONCE: usize = 8;
 
-/// Those of them that one user may hold.
+/// Those of them that one user may hold. With little memory, there are fewer in the same proportion.
 pub const VALIDATING_PER_USER: usize = 6;
 
 /// A topic's rejected records are logged at most once in this time.
@@ -233,6 +233,15 @@ pub const REQUESTS_PER_SHARD_MAX: usize = 32 * 1024;
 
 /// The same for one client: an idle stream takes some 30 KB.
 pub const REQUESTS_PER_CLIENT_MAX: usize = REQUESTS_PER_SHARD_MAX / 4;
+
+/// What an open request or stream counts against the broker's memory.
+pub const OPEN_REQUEST_BYTES: usize = 32 * 1024;
+
+/// While that memory is full, a connection may still have this many requests, which are all that a Kafka connection needs.
+pub const REQUESTS_PER_CONNECTION_RESERVED: usize = 2;
+
+/// And a client may have this many on each shard.
+pub const REQUESTS_PER_CLIENT_RESERVED: usize = 16;
 
 /// How long a shard works on long requests before it serves others, in µs.
 pub const TURN_MICROS: u64 = 200;

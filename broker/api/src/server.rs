@@ -107,8 +107,9 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
     let security = Arc::new(security.with_user_rules(about.user_rules.clone()));
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
-    let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
-    let validating = Arc::<Validating>::default();
+    let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());
+    let clients = Arc::new(Clients::new(views.sizing));
+    let validating = Arc::new(Validating::new(views.sizing.decompressed_batches()));
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling), Arc::clone(&clients));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));

@@ -111,6 +111,7 @@ families! {
     BALANCER_WAITS Gauge "caudal_balancer_waits" "Causes for which the balancer waits, by kind; reported by the controller";
     BALANCER_BLOCKED Gauge "caudal_balancer_blocked" "1 on the controller if repair or balancing waits for an operator";
 
+    MEMORY_SETTING Gauge "caudal_memory_setting_bytes" "The value of memory_bytes, which the budgets share";
     MEMORY Gauge "caudal_memory_bytes" "Usage of each memory budget";
     MEMORY_LIMIT Gauge "caudal_memory_limit_bytes" "Size of each memory budget";
     QUEUE Gauge "caudal_queue_length" "Calls queued at the shards, and reads waiting for a thread";

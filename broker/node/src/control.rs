@@ -380,6 +380,7 @@ mod tests {
             resting_from: usize::MAX,
             group_partitions: 0,
             follower_fetching: false,
+            memory: crate::ShardMemory::default(),
             replica_limit: Default::default(),
         });
         // The log was truncated together with other entries, and may never be that long again.

@@ -71,6 +71,7 @@ mod tests {
             resting_from: usize::MAX,
             group_partitions: 0,
             follower_fetching: false,
+            memory: crate::ShardMemory::default(),
             replica_limit: Default::default(),
         });
         let apply = |node: &mut Node, command| {

@@ -42,6 +42,7 @@ mod recovery;
 mod replicated;
 mod reply;
 mod reports;
+mod shard_memory;
 mod shard_message;
 mod shard_state;
 mod sharding;
@@ -75,6 +76,7 @@ use partition::Partition;
 pub use partition::{producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
 pub use reply::{Published, Receipt, Reply, Voter};
+pub use shard_memory::ShardMemory;
 pub use shard_message::ShardMessage;
 use shard_state::ShardState;
 pub use sharding::shard_of;
@@ -97,6 +99,7 @@ pub struct Options {
     /// The defaults of new topics.
     pub defaults: TopicDefaults,
     pub budgets: Budgets,
+    pub memory: ShardMemory,
     /// How many commands a state machine applies between two snapshots.
     pub snapshot_entries: u64,
     /// From how many replicas on this shard its idle partitions rest.
@@ -135,6 +138,8 @@ impl Node {
             shard: ShardState {
                 shards: options.shards,
                 budgets: options.budgets,
+                memory: options.memory,
+                recent: Arc::new(consensus::RecentBudget::new(options.memory.recent_bytes)),
                 follower_fetching: options.follower_fetching,
                 ..ShardState::default()
             },

@@ -5,11 +5,15 @@ pub use caudal_broker_state::limits::*;
 /// Batch bytes of one partition that are proposed but not committed.
 pub const PARTITION_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Batch bytes of one shard that are proposed but not committed, over all its partitions.
+/// Batch bytes of one shard that are proposed but not committed, over all its partitions, if the broker has enough memory.
 pub const SHARD_UNCOMMITTED_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Further bytes for partitions with at most [`QUIET_PARTITION_BYTES`], because four that cannot commit fill the shard's budget.
-pub const SHARD_UNCOMMITTED_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
+/// The same with the least memory. A lower limit would reject ordinary load, which the listeners slow down instead.
+pub const SHARD_UNCOMMITTED_BYTES_MIN: u64 = 16 * 1024 * 1024;
+
+/// Partitions with at most [`QUIET_PARTITION_BYTES`] may exceed the shard's budget by this fraction of it, because a few that
+/// cannot commit fill it.
+pub const SHARD_UNCOMMITTED_RESERVE_PART: u64 = 8;
 
 /// Enough for a batch of the default maximum size.
 pub const QUIET_PARTITION_BYTES: u64 = 2 * 1024 * 1024;
@@ -40,10 +44,6 @@ pub const WATCHES_PER_MEMBER_MAX: usize = 4;
 
 /// A partition that panicked is opened again once. If it panics again within this time, it stays closed.
 pub const REOPEN_INTERVAL_MS: u64 = 60_000;
-
-/// Above this many uncommitted bytes of a partition, `acks=leader` and `durability=memory` are answered only when the disk has
-/// caught up. So unsynced data never grows further, and no producer is refused for it.
-pub const EARLY_ANSWER_BYTES_MAX: u64 = PARTITION_UNCOMMITTED_BYTES_MAX / 2;
 
 /// Ticks in a second.
 pub const SECOND_TICKS: u64 = 10;
@@ -117,13 +117,10 @@ pub const GROUP_SMALL_REQUEST_BYTES: usize = 16 * 1024;
 pub const EARLY_OFFSETS_MAX: i64 = 1_000_000;
 
 /// Bytes after which a replica syncs before its second is over. Producers go on during that sync.
-pub const PACED_BYTES_MAX: u64 = EARLY_ANSWER_BYTES_MAX / 2;
+pub const PACED_BYTES_MAX: u64 = PARTITION_UNCOMMITTED_BYTES_MAX / 4;
 
 /// The same in records.
 pub const PACED_RECORDS_MAX: u64 = EARLY_OFFSETS_MAX as u64 / 2;
-
-/// Above this many uncommitted bytes of a shard no sync waits: many partitions together must not use up its budget.
-pub const SHARD_PACED_BYTES_MAX: u64 = SHARD_UNCOMMITTED_BYTES_MAX / 4;
 
 /// Bytes of entries in one message to a peer.
 pub const PEER_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;

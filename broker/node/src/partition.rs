@@ -122,6 +122,8 @@ struct OpenReplica {
     waiters: Waiters,
     participation: transactions::Participation,
     uncommitted: Uncommitted,
+    /// See [`crate::ShardMemory::early_response_bytes`].
+    early_response_bytes: u64,
     small_batches: SmallBatches,
     write_progress: WriteProgress,
     voter_changes: VoterChanges,
@@ -254,7 +256,7 @@ impl Partition {
         seed: u64,
         shard: &ShardState,
     ) -> Result<(), String> {
-        let mut live = OpenReplica::new(replica_start, seed)?;
+        let mut live = OpenReplica::new(replica_start, seed, shard)?;
         live.replica.set_candidacy(shard.demotion.candidacy());
         live.replica.campaign_if_alone()?;
         self.idle_timer = IdleTimer::new(shard.ticks);
@@ -313,17 +315,18 @@ impl Partition {
 }
 
 impl OpenReplica {
-    fn new(replica_start: ReplicaStart, seed: u64) -> Result<OpenReplica, String> {
+    fn new(replica_start: ReplicaStart, seed: u64, shard: &ShardState) -> Result<OpenReplica, String> {
         let holds_groups = replica_start.group.partition.topic == TopicId::GROUPS;
         let coordinator = holds_groups.then(|| Coordinator::open(&replica_start)).transpose()?.map(Box::new);
         let (start, commit, last) =
             (replica_start.group.start, replica_start.group.commit, replica_start.group.last_index);
         Ok(OpenReplica {
             producers: producers_at(replica_start.producers, commit, last),
-            replica: Replica::new(raft_start(replica_start.group), seed)?,
+            replica: Replica::new(raft_start(replica_start.group), seed)?.with_recent_budget(&shard.recent),
             waiters: Waiters::default(),
             participation: transactions::Participation::default(),
             uncommitted: Uncommitted::default(),
+            early_response_bytes: shard.memory.early_response_bytes(),
             small_batches: SmallBatches::default(),
             write_progress: WriteProgress::new(last),
             voter_changes: VoterChanges::new(replica_start.voters_index),

@@ -15,10 +15,9 @@ use super::dirty::DirtyPartitions;
 use super::election_log::ElectionLog;
 use super::event::{Effect, Now, Output, Ticket};
 use super::reply::Reply;
-use crate::limits::{
-    QUIET_PARTITION_BYTES, SECOND_TICKS, SHARD_UNCOMMITTED_BYTES_MAX, SHARD_UNCOMMITTED_RESERVE_BYTES,
-    STOOD_STILL_MS,
-};
+use crate::ShardMemory;
+use crate::consensus::RecentBudget;
+use crate::limits::{SECOND_TICKS, STOOD_STILL_MS};
 
 /// Heartbeats of one pass, and answers to others, by the broker that gets them.
 pub(super) type Heartbeats = BTreeMap<NodeId, Vec<peer::Beat>>;
@@ -30,6 +29,8 @@ pub(super) struct ShardState {
     /// How many shards this broker has.
     pub(super) shards: u32,
     pub(super) budgets: Budgets,
+    pub(super) memory: ShardMemory,
+    pub(super) recent: Arc<RecentBudget>,
     pub(super) follower_fetching: bool,
     /// Ticks since the start.
     pub(super) ticks: u64,
@@ -76,12 +77,6 @@ impl ShardState {
         self.tell(Effect::Send { to, class, message: Box::new(message) });
     }
 
-    /// Whether this many more bytes would exceed the budget of the whole shard, for a partition that already has `own`.
-    pub(super) fn is_over_budget(&self, bytes: u64, own: u64) -> bool {
-        let reserve = if own + bytes <= QUIET_PARTITION_BYTES { SHARD_UNCOMMITTED_RESERVE_BYTES } else { 0 };
-        self.uncommitted_bytes + bytes > SHARD_UNCOMMITTED_BYTES_MAX + reserve
-    }
-
     /// Whether there was no tick for so long that other brokers may have taken over.
     pub(super) fn has_stood_still(&self, now: Now) -> bool {
         now.mono_ms.saturating_sub(self.ticked_ms) > STOOD_STILL_MS
@@ -91,12 +86,4 @@ impl ShardState {
     pub(super) fn is_second(&self) -> bool {
         self.ticks.is_multiple_of(SECOND_TICKS)
     }
-}
-
-#[test]
-fn partitions_that_cannot_commit_leave_a_reserve_for_the_others() {
-    let mut shard = ShardState { uncommitted_bytes: SHARD_UNCOMMITTED_BYTES_MAX, ..ShardState::default() };
-    assert!(shard.is_over_budget(1, QUIET_PARTITION_BYTES) && !shard.is_over_budget(1 << 20, 0));
-    shard.uncommitted_bytes += SHARD_UNCOMMITTED_RESERVE_BYTES;
-    assert!(shard.is_over_budget(1, 0));
 }

@@ -8,7 +8,6 @@ use caudal_broker_base::usage::{SharedBudget, Usage};
 
 use super::Node;
 use super::election_log::Elections;
-use crate::limits::SHARD_UNCOMMITTED_BYTES_MAX;
 
 const UNCOMMITTED: SharedBudget = SharedBudget {
     name: "uncommitted_bytes",
@@ -82,7 +81,7 @@ impl Node {
         if let Some(control) = self.control.as_ref().filter(|_| is_controller) {
             stats.usage.extend(control.catalog.usage(self.options.budgets, &self.options.replica_limit));
         }
-        stats.usage.push(UNCOMMITTED.usage(stats.uncommitted_bytes, SHARD_UNCOMMITTED_BYTES_MAX));
+        stats.usage.push(UNCOMMITTED.usage(stats.uncommitted_bytes, self.shard.memory.uncommitted_bytes));
         stats.usage.push(self.producer_usage(stats.producers));
         stats
     }

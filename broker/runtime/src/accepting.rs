@@ -107,12 +107,30 @@ impl FromBrokers {
 /// Where a server gets its connections.
 pub type Accepted = mpsc::Receiver<io::Result<Connection>>;
 
+/// The connections that one listener may have at a time, on all shards; others wait in the kernel. One client may have half of
+/// them, and further ones are closed.
+#[derive(Debug, Clone)]
+pub struct ConnectionLimit {
+    max: usize,
+    permits: Arc<Semaphore>,
+    clients: Arc<Clients>,
+}
+
+impl ConnectionLimit {
+    pub fn new(max: usize) -> ConnectionLimit {
+        ConnectionLimit {
+            max,
+            permits: Arc::new(Semaphore::new(max)),
+            clients: Clients::new(max.div_ceil(2)),
+        }
+    }
+}
+
 /// One socket that clients connect to.
 #[derive(Debug)]
 pub struct ClientListener {
     pub socket: std::net::TcpListener,
-    /// Connections at a time; others wait in the kernel. One client may have half of them, and further ones are closed.
-    pub max: usize,
+    pub limit: ConnectionLimit,
     /// What clients must send in time.
     pub greeting: Greeting,
     pub acceptor: Acceptor,
@@ -147,7 +165,7 @@ impl ClientListener {
     /// # Errors
     /// The socket cannot be used.
     pub fn accepting(self) -> io::Result<(Accepted, impl Future<Output = ()>)> {
-        let ClientListener { socket, max, greeting, acceptor, meter, brokers, sockets } = self;
+        let ClientListener { socket, limit, greeting, acceptor, meter, brokers, sockets } = self;
         let mut socket = Tracked::new(TcpListener::from_std(socket)?);
         socket.track(&sockets, Role::Listener)?;
         let (accepted, connections) = mpsc::channel(ACCEPTED_WAITING);
@@ -155,7 +173,7 @@ impl ClientListener {
         let this =
             Arc::new(Accepting { acceptor, strangers, logged_failures: Mutex::default(), meter, accepted });
         Ok((connections, async move {
-            tokio::join!(this.clients(socket.get(), max, &sockets), this.brokers(brokers));
+            tokio::join!(this.clients(socket.get(), limit, &sockets), this.brokers(brokers));
         }))
     }
 }
@@ -171,10 +189,14 @@ struct Accepting {
 }
 
 impl Accepting {
-    async fn clients(self: &Arc<Self>, listener: &TcpListener, max: usize, sockets: &Arc<ClientSockets>) {
-        let permits = Arc::new(Semaphore::new(max));
+    async fn clients(
+        self: &Arc<Self>,
+        listener: &TcpListener,
+        limit: ConnectionLimit,
+        sockets: &Arc<ClientSockets>,
+    ) {
+        let ConnectionLimit { max, permits, clients } = limit;
         self.meter.listeners.lock().push((Arc::downgrade(&permits), max));
-        let clients = Clients::new(max.div_ceil(2));
         loop {
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
             match listener.accept().await {
@@ -273,7 +295,11 @@ mod tests {
     }
 
     /// A listener for four connections.
-    fn listening(sockets: Arc<ClientSockets>) -> (SocketAddr, mpsc::Receiver<io::Result<Connection>>) {
+    fn listening(sockets: Arc<ClientSockets>) -> (SocketAddr, Accepted) {
+        listening_within(ConnectionLimit::new(4), sockets)
+    }
+
+    fn listening_within(limit: ConnectionLimit, sockets: Arc<ClientSockets>) -> (SocketAddr, Accepted) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let to = listener.local_addr().unwrap();
@@ -282,7 +308,7 @@ mod tests {
         life.serve();
         let (acceptor, meter) = (Acceptor::new(&Arc::default(), Port::Grpc), Arc::new(ShardMeter::new(&[])));
         let listener =
-            ClientListener { socket: listener, max: 4, greeting, acceptor, meter, brokers: None, sockets };
+            ClientListener { socket: listener, limit, greeting, acceptor, meter, brokers: None, sockets };
         (to, listener.accept(life).unwrap())
     }
 
@@ -315,6 +341,19 @@ mod tests {
         let mut connection = connect(greedy, to);
         io::Write::write_all(&mut connection, b"x").unwrap();
         assert_eq!(accepted.recv().await.unwrap().unwrap().peer().ip(), greedy);
+    }
+
+    #[tokio::test]
+    async fn the_shards_share_the_connections_of_a_listener() {
+        let limit = ConnectionLimit::new(8);
+        let (busy, mut accepted) = listening_within(limit.clone(), Arc::default());
+        let (idle, _accepted) = listening_within(limit, Arc::default());
+        let mut open = Vec::new();
+        for _ in 0..4 {
+            open.push((greet(busy), accepted.recv().await.unwrap().unwrap()));
+        }
+        let fifth = greet(idle);
+        assert!(tokio::task::spawn_blocking(|| is_disconnected(fifth, || ())).await.unwrap());
     }
 
     fn greet(to: SocketAddr) -> TcpStream {

@@ -24,7 +24,7 @@ use super::clock::Clock;
 use super::readers::{NotRead, Readers};
 use super::shard::{LogRead, ShardInput};
 use super::views::Views;
-use crate::limits::{CATCH_UP_READS_AT_ONCE, MOVE_RATE_CHECK_MS};
+use crate::limits::MOVE_RATE_CHECK_MS;
 pub use move_rate::MoveRate;
 pub(crate) use write_credit::WriteCredit;
 
@@ -62,8 +62,8 @@ struct Turn<'a> {
 
 impl CatchUpReader {
     /// Nothing is read yet.
-    pub fn new(readers: Readers, clock: Clock) -> CatchUpReader {
-        let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(CATCH_UP_READS_AT_ONCE)));
+    pub fn new(readers: Readers, clock: Clock, reads_at_once: usize) -> CatchUpReader {
+        let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(reads_at_once)));
         let (moves, leader_rate, throttled) = Default::default();
         CatchUpReader { readers, clock, rate, moves, leader_rate, throttled, room }
     }

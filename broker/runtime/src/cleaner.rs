@@ -1,4 +1,5 @@
-//! The cleaner: one thread for each data directory, which runs the compactions that the shards ask for, one at a time.
+//! The cleaner: threads that run the compactions that the shards ask for. Each serves a fixed set of shards, one task at a time,
+//! so two tasks of a partition never overlap.
 
 mod key_map;
 mod run;
@@ -19,13 +20,14 @@ use super::disk_budget::Class;
 use super::lifecycle::Lifecycle;
 use super::mailbox::{Mail, Mailbox};
 use super::views::Views;
-use crate::limits::KEY_MAP_BYTES;
 
 /// The tasks that wait for the cleaner, and its counters.
 #[derive(Default)]
 pub struct Cleaner {
     queue: Mutex<Queue>,
     changed: Condvar,
+    /// For all threads together.
+    rate: Mutex<RateLimit>,
     bytes_read: AtomicU64,
     records_removed: AtomicU64,
 }
@@ -53,12 +55,15 @@ impl Cleaner {
         self.records_removed.load(Ordering::Relaxed)
     }
 
-    /// Waits for the most urgent task; `None` when the broker stops.
-    fn next(&self, clock: Clock) -> Option<CleanTask> {
+    /// Waits for the most urgent of a thread's own tasks; `None` when the broker stops.
+    fn next(&self, clock: Clock, is_own: impl Fn(&CleanTask) -> bool) -> Option<CleanTask> {
         let mut queue = self.queue.lock();
-        self.changed.wait_while(&mut queue, |queue| queue.tasks.is_empty() && !queue.is_stopped);
+        self.changed.wait_while(&mut queue, |queue| {
+            !queue.tasks.iter().any(|(_, task)| is_own(task)) && !queue.is_stopped
+        });
         let (now_ms, tasks) = (clock.now().mono_ms, queue.tasks.iter().enumerate());
-        let (at, _) = tasks.max_by_key(|(_, (since, task))| task.urgency(now_ms - since))?;
+        let own = tasks.filter(|(_, (_, task))| is_own(task));
+        let (at, _) = own.max_by_key(|(_, (since, task))| task.urgency(now_ms - since))?;
         (!queue.is_stopped).then(|| queue.tasks.swap_remove(at).1)
     }
 
@@ -74,17 +79,17 @@ impl Cleaner {
     }
 }
 
-/// The thread. Dropping this stops it after its current step.
+/// The threads. Dropping this stops them after their current steps.
 pub struct CleanerThread {
     views: Arc<Views>,
-    thread: Option<JoinHandle<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl CleanerThread {
-    /// Starts the thread. `bytes_per_second` is `compaction.bytes_per_second`.
+    /// Starts the threads. `bytes_per_second` is `compaction.bytes_per_second`.
     ///
     /// # Errors
-    /// The system cannot start the thread, or has no random numbers.
+    /// The system cannot start a thread, or has no random numbers.
     pub fn start(
         views: &Arc<Views>,
         mailboxes: Arc<[Mailbox]>,
@@ -93,15 +98,20 @@ impl CleanerThread {
     ) -> io::Result<CleanerThread> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
-        let key_map = KeyMapConfig { bytes: KEY_MAP_BYTES, secret };
-        let worker = Worker { views: Arc::clone(views), mailboxes, clock, bytes_per_second, key_map };
-        let needed = life.needs("the cleaner thread");
-        let thread = std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
-            let _needed = needed;
-            crate::background::lower_priority();
-            worker.serve();
-        })?;
-        Ok(CleanerThread { views: Arc::clone(views), thread: Some(thread) })
+        let key_map = KeyMapConfig { bytes: views.sizing.key_map_bytes(), secret };
+        let mut started = CleanerThread { views: Arc::clone(views), threads: Vec::new() };
+        for number in 0..views.sizing.cleaners() {
+            let (views, mailboxes) = (Arc::clone(views), Arc::clone(&mailboxes));
+            let worker = Worker { number, views, mailboxes, clock, bytes_per_second, key_map };
+            let needed = life.needs("the cleaner thread");
+            let thread = std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
+                let _needed = needed;
+                crate::background::lower_priority();
+                worker.serve();
+            })?;
+            started.threads.push(thread);
+        }
+        Ok(started)
     }
 }
 
@@ -109,12 +119,15 @@ impl Drop for CleanerThread {
     fn drop(&mut self) {
         self.views.cleaner.queue.lock().is_stopped = true;
         self.views.cleaner.changed.notify_all();
-        // If the thread panicked, the broker exits anyway.
-        let _ = self.thread.take().map(JoinHandle::join);
+        for thread in self.threads.drain(..) {
+            // If the thread panicked, the broker exits anyway.
+            let _ = thread.join();
+        }
     }
 }
 
 struct Worker {
+    number: usize,
     views: Arc<Views>,
     mailboxes: Arc<[Mailbox]>,
     clock: Clock,
@@ -123,10 +136,20 @@ struct Worker {
 }
 
 impl Worker {
+    /// Counts bytes against the rate of all threads. Returns how many ms this one must pause.
+    fn charge(&self, bytes: u64) -> u64 {
+        let mut rate = self.views.cleaner.rate.lock();
+        rate.bytes += bytes;
+        rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second)
+    }
+
     fn serve(&self) {
-        let (cleaner, mut rate) = (&self.views.cleaner, RateLimit::default());
-        while let Some(task) = cleaner.next(self.clock) {
-            let shard = caudal_broker_node::shard_of(task.partition, self.views.shards);
+        let cleaner = &self.views.cleaner;
+        let shard_of = |task: &CleanTask| caudal_broker_node::shard_of(task.partition, self.views.shards);
+        let is_own =
+            |task: &CleanTask| shard_of(task).0 as usize % self.views.sizing.cleaners() == self.number;
+        while let Some(task) = cleaner.next(self.clock, is_own) {
+            let shard = shard_of(&task);
             let mut task = Some(task.with_loader(self.views.disk_budget.loader(Class::Compaction)));
             while let Some(current) = task.take() {
                 let Stepped { rest, input, bytes, written_bytes, removed } =
@@ -137,9 +160,8 @@ impl Worker {
                 }
                 cleaner.bytes_read.fetch_add(bytes, Ordering::Relaxed);
                 cleaner.records_removed.fetch_add(removed, Ordering::Relaxed);
-                rate.bytes += bytes;
                 self.views.disk_budget.wait_for(Class::Compaction, written_bytes);
-                if !cleaner.pause(rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second)) {
+                if !cleaner.pause(self.charge(bytes)) {
                     return;
                 }
             }

@@ -18,6 +18,7 @@ mod file;
 mod host;
 mod kafka_hints;
 mod keys;
+mod memory;
 mod push;
 mod reference;
 mod registry;
@@ -107,8 +108,10 @@ pub struct Config {
     pub node_name: Option<String>,
     /// `node.rack`: where the machine stands.
     pub node_rack: Option<String>,
-    /// `shards`: threads that own partitions; 0 is one for each core.
+    /// `shards`: threads that own partitions; 0 is one for each core, if there is enough memory.
     pub shards: u32,
+    /// `memory_bytes`: what the budgets add up to; `None` until it is derived from the machine.
+    pub memory_bytes: Option<u64>,
     /// `poll_us`: how long a busy shard polls before it sleeps, in microseconds.
     pub poll_us: u64,
     /// `stall_timeout_ms`: how long a client may leave a response unread, or a request incomplete.
@@ -227,6 +230,7 @@ impl Config {
         sets: &[String],
     ) -> Result<(Config, Vec<Setting>), ConfigError> {
         let mut draft = Draft::new();
+        memory::find(&mut draft);
         if let Some(key) = security::find_key(path) {
             draft.given.insert("security.key".to_owned(), (key.to_string(), Source::Found));
             draft.config.security.key = Some(key);
@@ -302,6 +306,7 @@ impl Draft {
             node_name: None,
             node_rack: None,
             shards: 0,
+            memory_bytes: None,
             poll_us: 0,
             stall_timeout_ms: 0,
             allow_insecure: false,
@@ -357,6 +362,7 @@ impl Draft {
         host::apply(&mut self.config, &mut self.given)?;
         security::check_sasl_plaintext(&self.config)?;
         registry::yield_port(&mut self.config, &mut self.given);
+        memory::limit_caches(&mut self.config, &mut self.given);
         let config = self.config;
         let listeners = [
             ("grpc.listen", config.grpc_listen),

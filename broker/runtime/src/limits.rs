@@ -31,7 +31,25 @@ pub const TURNS_PER_PASS_MAX: usize = 512;
 /// only wait there.
 pub const ASSIGNMENTS_PER_PASS_MAX: usize = LOGS_MADE_AT_ONCE;
 
-/// Threads of the reader pool.
+/// The valid values of `memory_bytes`. The least holds the largest batch in each of its forms, from arrival to decompression.
+pub const MEMORY_BYTES: std::ops::RangeInclusive<u64> = (256 << 20)..=(1 << 42);
+
+/// By default a broker takes this fraction of the memory that it finds. The rest is for the page cache and for socket buffers.
+pub const MEMORY_DEFAULT_PART: u64 = 2;
+
+/// By default a broker has at most one shard for this much memory. With less, the smallest budgets of its shards would exceed it.
+pub const MEMORY_BYTES_PER_SHARD: u64 = 32 * 1024 * 1024;
+
+/// The memory that is allowed for one connection without requests.
+pub const CONNECTION_BYTES: usize = 16 * 1024;
+
+/// With less memory than this, HTTP/2 windows are smaller in proportion.
+pub const FULL_WINDOWS_MEMORY_BYTES: u64 = 1024 * 1024 * 1024;
+
+/// The threads of a pool grow with the shards up to this number.
+pub const POOL_THREADS_MAX: usize = 64;
+
+/// The least number of threads in the reader pool.
 pub const READER_THREADS: usize = 4;
 
 /// A broker has a replay thread for each core, but at least this many: one of them may be waiting for the disk.
@@ -145,6 +163,9 @@ pub const PEER_ENVELOPE_LIST_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Envelopes of one shard and class that wait for one peer's connection.
 pub const PEER_QUEUE_ENVELOPES: usize = 1024;
+
+/// The least size of a queue for a peer, and of a shard's backlog, on a broker with little memory: one full envelope.
+pub const PEER_BUFFER_BYTES_MIN: usize = PEER_ENVELOPE_BYTES;
 
 /// Bytes of entries, and as many of snapshots, that one shard may queue for one peer's connection.
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -363,6 +384,12 @@ pub(crate) const UPLOAD_LAG_GRACE: std::time::Duration = std::time::Duration::fr
 /// buffers for batches, a run stays below 128 MiB.
 pub const KEY_MAP_BYTES: usize = 96 * 1024 * 1024;
 
+/// A broker has one cleaner for this many shards, so that compaction leaves most cores to clients.
+pub const SHARDS_PER_CLEANER: usize = 4;
+
+/// More cleaners than this would only wait for the disk.
+pub const CLEANERS_MAX: usize = 8;
+
 /// The most offsets that one run of the cleaner maps. Their bits take 8 MiB.
 pub const KEY_MAP_OFFSETS_MAX: i64 = 64 * 1024 * 1024;
 
@@ -387,7 +414,7 @@ pub const CLEAN_LOOKS_PER_SECOND: usize = 1000;
 /// Ticks after which a failed run of the cleaner is repeated.
 pub const CLEAN_RETRY_TICKS: u64 = 50;
 
-/// How many jobs of tiered partitions run at once. Each holds at most one object in memory.
+/// How many jobs of tiered partitions run at once on a broker with few shards and enough memory. Each holds at most one object in memory.
 pub const UPLOAD_WORKERS: usize = 4;
 
 /// How many logs of a shard fetch compacted records at a time. Each has a message of about 1 MiB in flight.

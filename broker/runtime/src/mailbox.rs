@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use super::partition_view::PartitionView;
 use super::peers::{Incoming, PeerEvent};
 use super::shard::ShardInput;
-use crate::limits::{PEER_BACKLOG_BYTES_MAX, PEER_CONTROL_BACKLOG_BYTES_MAX};
+use super::sizing::Sizing;
 
 /// One message.
 #[derive(Debug)]
@@ -54,14 +54,32 @@ pub struct Backlog {
 }
 
 /// The mail of one shard.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Mailbox {
     held: Mutex<Held>,
     posted: Notify,
     taken: Notify,
+    bytes_max: usize,
+    control_bytes_max: usize,
+}
+
+impl Default for Mailbox {
+    fn default() -> Mailbox {
+        Mailbox::new(Sizing::ample(1))
+    }
 }
 
 impl Mailbox {
+    pub fn new(sizing: Sizing) -> Mailbox {
+        Mailbox {
+            held: Mutex::default(),
+            posted: Notify::new(),
+            taken: Notify::new(),
+            bytes_max: sizing.peer_backlog_bytes(),
+            control_bytes_max: sizing.peer_control_backlog_bytes(),
+        }
+    }
+
     /// Adds all messages in order, and empties `mail`. Wakes the shard once.
     pub fn post(&self, mail: &mut Vec<Mail>) {
         if mail.is_empty() {
@@ -86,7 +104,7 @@ impl Mailbox {
     pub fn post_control_from_peer(&self, event: PeerEvent, bytes: usize) -> bool {
         {
             let mut held = self.held();
-            if held.control_bytes >= PEER_CONTROL_BACKLOG_BYTES_MAX {
+            if held.control_bytes >= self.control_bytes_max {
                 held.dropped += 1;
                 return false;
             }
@@ -104,7 +122,7 @@ impl Mailbox {
             let dropped = held.dropped;
             std::mem::replace(&mut *held, Held { dropped, ..Held::default() })
         };
-        if held.bytes >= PEER_BACKLOG_BYTES_MAX {
+        if held.bytes >= self.bytes_max {
             self.taken.notify_waiters();
         }
         held.mail
@@ -121,14 +139,14 @@ impl Mailbox {
         self.posted.notified().await;
     }
 
-    /// Waits until there are fewer than [`PEER_BACKLOG_BYTES_MAX`] bytes from peers.
+    /// Waits until the bytes from peers are below their limit.
     pub async fn room(&self) {
         loop {
             let taken = self.taken.notified();
             tokio::pin!(taken);
             // Registered before the check, so that a later `take` wakes it.
             taken.as_mut().enable();
-            if self.held().bytes < PEER_BACKLOG_BYTES_MAX {
+            if self.held().bytes < self.bytes_max {
                 return;
             }
             taken.await;
@@ -145,6 +163,7 @@ mod tests {
     use caudal_broker_base::ids::NodeId;
 
     use super::*;
+    use crate::limits::{PEER_BACKLOG_BYTES_MAX, PEER_CONTROL_BACKLOG_BYTES_MAX};
 
     #[tokio::test]
     async fn a_full_mailbox_has_room_again_when_it_is_emptied() {

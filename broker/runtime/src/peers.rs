@@ -91,6 +91,8 @@ pub struct Transport {
     troubles: Troubles,
     queues: Queues,
     dials: Quotas,
+    /// The limit of each queue of entries.
+    queue_bytes: usize,
     mailboxes: Arc<[Mailbox]>,
     clock: Clock,
     from_brokers: Arc<FromBrokers>,
@@ -112,6 +114,7 @@ impl Transport {
             troubles: Troubles::default(),
             queues: Queues::default(),
             dials: Quotas::new(PEER_DIALS_AT_ONCE),
+            queue_bytes: crate::limits::PEER_QUEUE_BYTES_MAX,
             mailboxes,
             clock,
             from_brokers: Arc::default(),
@@ -120,6 +123,11 @@ impl Transport {
             stranger: Mutex::default(),
             unknown_member: Mutex::default(),
         }
+    }
+
+    /// Limits the entries that a shard queues for one peer.
+    pub fn with_queue_bytes(self, queue_bytes: usize) -> Transport {
+        Transport { queue_bytes, ..self }
     }
 
     /// The known brokers.

@@ -40,14 +40,20 @@ pub struct Readers {
 pub struct NotRead;
 
 impl Readers {
-    /// Starts the threads.
+    /// Starts the smallest pool.
     ///
     /// # Errors
     /// A thread cannot be started.
     pub fn start(clock: Clock) -> io::Result<Readers> {
+        Readers::with_threads(clock, limits::READER_THREADS)
+    }
+
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn with_threads(clock: Clock, threads: usize) -> io::Result<Readers> {
         let (jobs, waiting) = mpsc::channel::<Job>(limits::READS_WAITING_MAX);
         let waiting = Arc::new(Mutex::new(waiting));
-        for number in 0..limits::READER_THREADS {
+        for number in 0..threads {
             let waiting = Arc::clone(&waiting);
             std::thread::Builder::new().name(format!("reader-{number}")).spawn(move || serve(&waiting))?;
         }

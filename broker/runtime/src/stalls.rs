@@ -175,6 +175,11 @@ impl Outstanding {
         waiting.into_iter().for_each(Waker::wake);
     }
 
+    /// Wakes the task with the others that wait, although there may be room.
+    pub fn register(&self, waker: &Waker) {
+        self.all.as_deref().unwrap_or(self).waiting.lock().push(waker.clone());
+    }
+
     /// Whether there is room for more; if not, the waker is woken when there is.
     pub fn has_room(&self, waker: &Waker) -> bool {
         if let Some(all) = &self.all {

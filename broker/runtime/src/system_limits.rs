@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits;
 
-/// A start warns if a shard may have fewer connections than this: a service of many processes needs as many.
+/// A start warns if a listener may have fewer connections than this: a service of many processes needs as many.
 const CONNECTIONS_FEW: usize = 1000;
 
 /// Raises the limit of open files as far as this process may. Returns the limit.
@@ -42,15 +42,14 @@ pub fn memory_maps() -> u64 {
     limit.ok().and_then(|limit| limit.trim().parse().ok()).unwrap_or(u64::MAX)
 }
 
-/// How many connections each shard may have beside the logs' files.
-pub fn connections(files: u64, shards: u32) -> usize {
+/// How many connections each listener may have beside the logs' files.
+pub fn connections(files: u64, listeners: u32) -> usize {
     let spare = spare(files).max(limits::FILES_RESERVED / 2) - for_logs(files);
-    let each = usize::try_from(spare / u64::from(shards.max(1))).unwrap_or(usize::MAX);
-    let each = each.clamp(1, limits::CONNECTIONS_PER_SHARD_MAX);
+    let each = usize::try_from(spare / u64::from(listeners.max(1))).unwrap_or(usize::MAX);
     if each < CONNECTIONS_FEW {
         tracing::warn!(
             files,
-            connections_per_shard = each,
+            connections_per_listener = each,
             "the open file limit is low, which limits the number of connections: raise ulimit -n (LimitNOFILE)"
         );
     }
@@ -102,7 +101,6 @@ mod tests {
 
     #[test]
     fn logs_and_connections_share_the_files() {
-        assert_eq!(connections(u64::MAX, 2), limits::CONNECTIONS_PER_SHARD_MAX);
         assert_eq!(connections(limits::FILES_RESERVED + 3000, 2), 750);
         assert_eq!(connections(10, 4), (limits::FILES_RESERVED / 8) as usize);
         assert_eq!(replicas(u64::MAX, u64::MAX), ReplicaLimit::default());

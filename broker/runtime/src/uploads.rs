@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 pub use self::task::Stage;
 use crate::background::lower_priority;
 use crate::disk_budget::Class;
-use crate::limits::UPLOAD_WORKERS;
 use crate::mailbox::{Mail, Mailbox};
 use crate::problems::ProblemKind;
 use crate::shard::TierTask;
@@ -79,7 +78,7 @@ pub(crate) fn conditions(views: &Views) -> TierConditions {
 /// Queues a job. Its result is posted to its shard.
 pub(crate) fn submit(task: TierTask, views: &Arc<Views>, mailboxes: &Arc<[Mailbox]>) {
     let mut queue = views.uploads.queue.lock();
-    if queue.workers < UPLOAD_WORKERS {
+    if queue.workers < views.sizing.upload_workers() {
         let worker = Worker { views: Arc::clone(views), mailboxes: Arc::clone(mailboxes) };
         let spawned = worker.clone();
         if let Err(error) =

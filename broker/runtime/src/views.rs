@@ -22,6 +22,7 @@ use super::partition_view::PartitionView;
 use super::problems::Problems;
 use super::remote_store::RemoteStore;
 use super::scrub::Scrub;
+use super::sizing::Sizing;
 use super::store_check::StoreCheck;
 use super::uploads::Uploads;
 use super::usage::UsageSources;
@@ -31,6 +32,7 @@ use crate::limits::STATUSES_EARLY_MAX;
 pub struct Views {
     /// The broker's shards.
     pub shards: u32,
+    pub sizing: Sizing,
     /// Problems of this broker.
     pub problems: Problems,
     pub usage: UsageSources,
@@ -63,12 +65,14 @@ pub struct Views {
 impl Views {
     /// For a broker that knows nothing yet.
     pub fn new(shards: u32) -> Views {
-        Views::with_remote(shards, Arc::default())
+        Views::with_remote(Sizing::ample(shards), Arc::default())
     }
 
-    pub fn with_remote(shards: u32, remote: Arc<RemoteStore>) -> Views {
+    pub fn with_remote(sizing: Sizing, remote: Arc<RemoteStore>) -> Views {
+        let shards = sizing.shards;
         Views {
             shards,
+            sizing,
             remote,
             problems: Problems::default(),
             usage: UsageSources::default(),

@@ -15,10 +15,11 @@ use crate::api::{self, RequestContext};
 use crate::config::Config;
 use crate::limits::{CONNECTIONS_PER_SHARD_MAX, STOP_GRACE_MS, WAITS_QUIETLY_MS};
 use crate::log::Fatal;
-use crate::runtime::accepting::{ClientListener, ClientSockets, FromBrokers};
+use crate::runtime::accepting::{ClientListener, ClientSockets, ConnectionLimit, FromBrokers};
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::meters::ShardMeter;
 use crate::runtime::peers::Transport;
+use crate::runtime::sizing::Sizing;
 use crate::runtime::tls::{Acceptor, Tls};
 use crate::runtime::{listener, system_limits};
 use crate::{grpc, kafka, kinesis, pubsub, schemas};
@@ -84,9 +85,12 @@ impl Ports {
         all
     }
 
-    /// How many connections each endpoint of a shard may have at a time, if the process may open this many files.
-    pub(super) fn connections_each(&self, files: u64) -> usize {
-        system_limits::connections(files, self.0.iter().map(|port| port.sockets.len() as u32).sum())
+    /// How many connections each endpoint may have at a time on all shards, if the process may open this many files.
+    pub(super) fn connections_each(&self, files: u64, sizing: Sizing) -> usize {
+        let shards = sizing.shards as usize;
+        let by_files = system_limits::connections(files, self.0.len() as u32);
+        // Each shard holds a permit for its next connection, so a listener needs more than that.
+        by_files.min(sizing.connections()).min(shards * CONNECTIONS_PER_SHARD_MAX).max(2 * shards)
     }
 
     /// Tells gRPC clients what the broker waits for. Returns only if it cannot do so. It begins after a delay, so that the clients
@@ -96,8 +100,8 @@ impl Ports {
         let (mut serving, mut accepting) = (JoinSet::new(), JoinSet::new());
         for socket in &self.0[0].sockets {
             let meter = Arc::new(ShardMeter::new(&[]));
-            let listener =
-                |socket| client_listener(socket, grpc::PROTOCOL, tls, meter, CONNECTIONS_PER_SHARD_MAX);
+            let limit = ConnectionLimit::new(CONNECTIONS_PER_SHARD_MAX);
+            let listener = |socket| client_listener(socket, grpc::PROTOCOL, tls, meter, limit);
             match socket.try_clone().map(listener).and_then(ClientListener::accepting) {
                 Ok((connections, accept)) => {
                     accepting.spawn(accept);
@@ -112,19 +116,19 @@ impl Ports {
             .map_or(io::ErrorKind::BrokenPipe.into(), |ended| ended.unwrap_or_else(io::Error::other))
     }
 
-    /// The sockets of each shard. Each may have `max` connections at a time.
+    /// The sockets of each shard. Each endpoint may have `max` connections at a time, on all shards together.
     pub(super) fn by_shard(self, transport: &Transport, max: usize) -> Vec<Listeners> {
         let of_shard = |_| Listeners {
             sockets: Vec::new(),
-            max,
             tls: Arc::clone(transport.directory().tls()),
             from_brokers: transport.forwarding(),
             tracked: Arc::clone(transport.client_sockets()),
         };
         let mut shards: Vec<Listeners> = self.0[0].sockets.iter().map(of_shard).collect();
         for Port { listener, endpoint, sockets, .. } in self.0 {
+            let limit = ConnectionLimit::new(max);
             for (shard, socket) in shards.iter_mut().zip(sockets) {
-                shard.sockets.push((Arc::clone(&listener), endpoint, socket));
+                shard.sockets.push((Arc::clone(&listener), endpoint, socket, limit.clone()));
             }
         }
         shards
@@ -158,12 +162,12 @@ fn client_listener(
     protocol: Protocol,
     tls: &Arc<Tls>,
     meter: Arc<ShardMeter>,
-    max: usize,
+    limit: ConnectionLimit,
 ) -> ClientListener {
     let acceptor = Acceptor::new(tls, protocol.tls);
     ClientListener {
         socket,
-        max,
+        limit,
         greeting: protocol.greeting,
         acceptor,
         meter,
@@ -172,10 +176,9 @@ fn client_listener(
     }
 }
 
-/// The sockets of one shard, each with its listener and the position of its endpoint.
+/// The sockets of one shard, each with its listener, the position of its endpoint and its limit.
 pub(super) struct Listeners {
-    sockets: Vec<(Arc<dyn Listener>, usize, TcpListener)>,
-    max: usize,
+    sockets: Vec<(Arc<dyn Listener>, usize, TcpListener, ConnectionLimit)>,
     tls: Arc<Tls>,
     from_brokers: Arc<FromBrokers>,
     tracked: Arc<ClientSockets>,
@@ -186,14 +189,14 @@ impl Listeners {
     pub(super) async fn serve(self, context: RequestContext, life: &Arc<Lifecycle>) -> bool {
         let mut maintaining = api::server::maintain(&context);
         let (mut servers, mut from_brokers) = (JoinSet::new(), Some(self.from_brokers));
-        for (listener, endpoint, socket) in self.sockets {
+        for (listener, endpoint, socket, limit) in self.sockets {
             if context.shard() == 0 {
                 for task in listener.background_tasks(&api::server::broker_handle(&context)) {
                     maintaining.spawn(task);
                 }
             }
             let protocol = listener.protocol();
-            let clients = client_listener(socket, protocol, &self.tls, Arc::clone(context.meter()), self.max);
+            let clients = client_listener(socket, protocol, &self.tls, Arc::clone(context.meter()), limit);
             let accepted = ClientListener {
                 brokers: from_brokers.take(),
                 sockets: Arc::clone(&self.tracked),

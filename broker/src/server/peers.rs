@@ -20,6 +20,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::handle::Handle;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::peers::{Answering, Contact, Directory, Me, Membership, Newcomers, Questions, Transport};
+use crate::runtime::sizing::Sizing;
 use crate::runtime::tls::Tls;
 use crate::runtime::views::Views;
 use crate::state::{FIRST_NODE, LEVEL, NewMember, Reply, Request};
@@ -30,7 +31,7 @@ pub(super) fn transport(
     config: &Config,
     (uuid, tls): (Uuid, &Arc<Tls>),
     (bound, kafka_address): (SocketAddr, Option<String>),
-    mailboxes: Arc<[Mailbox]>,
+    (mailboxes, sizing): (Arc<[Mailbox]>, Sizing),
     clock: Clock,
 ) -> Arc<Transport> {
     let peer_address = config.peer_address(bound);
@@ -43,7 +44,8 @@ pub(super) fn transport(
         follower_fetching: config.kafka_follower_fetching,
         level: LEVEL,
     };
-    Arc::new(Transport::new(Arc::new(Directory::new(me, Arc::clone(tls))), mailboxes, clock))
+    let transport = Transport::new(Arc::new(Directory::new(me, Arc::clone(tls))), mailboxes, clock);
+    Arc::new(transport.with_queue_bytes(sizing.peer_queue_bytes()))
 }
 
 /// The members of the cluster as the folder knows them, until the catalog is known.

@@ -160,6 +160,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         identity: broker.identity.clone(),
         defaults: broker.config.topic.clone().with_private_store(!broker.views.remote.is_configured()),
         budgets: broker.config.budgets,
+        memory: broker.views.sizing.shard_memory(),
         snapshot_entries: SNAPSHOT_ENTRIES,
         resting_from: RESTING_FROM_REPLICAS,
         group_partitions: GROUP_PARTITIONS,
@@ -191,7 +192,7 @@ impl Broker {
             life: Arc::clone(&self.life),
             meters: Arc::clone(&self.meters),
             oidc: self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider)),
-            connections: self.meters.shards.len() * self.connections,
+            connections: self.connections,
         })
     }
 

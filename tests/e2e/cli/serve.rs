@@ -27,6 +27,7 @@ fn a_configuration_is_checked_without_a_start() {
         let wanted = serde_json::json!({"key": key, "value": value, "from": from});
         assert!(settings.contains(&wanted), "{wanted} is not in {}", ran.stdout);
     }
+    assert!(settings.iter().any(|it| it["key"] == "memory_bytes" && it["from"] == "found"), "{}", ran.stdout);
     assert!(!std::path::Path::new(data).exists(), "nothing is made");
 
     let refused = Cli::offline().run("serve --set shards=many --check");
@@ -40,7 +41,7 @@ fn log_lines(broker: &Broker) -> Vec<String> {
 }
 
 #[test]
-fn a_first_start_and_a_first_topic_are_told_in_three_lines() {
+fn a_first_start_and_a_first_topic_are_told_in_four_lines() {
     let broker = Fixture::new().broker();
     broker.ok("topic create greetings");
     // A combined message is logged at the end of a second. By then everything before it is logged too.
@@ -53,10 +54,11 @@ fn a_first_start_and_a_first_topic_are_told_in_three_lines() {
     assert_eq!(notices, usize::from(cfg!(debug_assertions)), "{told:#?}");
     // Warnings about the machine: a low limit for open files, or little free disk space.
     told.retain(|line| !line.contains(" WARN "));
-    assert_eq!(told.len(), 3, "{told:#?}");
+    assert_eq!(told.len(), 4, "{told:#?}");
     assert!(told[0].contains("starting with an empty data directory"), "{}", told[0]);
     assert!(told[0].contains(broker.data().to_str().unwrap()) && told[0].contains("version="), "{}", told[0]);
-    assert!(told[1].contains("ready") && told[1].contains(broker.address()), "{}", told[1]);
+    assert!(told[1].contains("resources") && told[1].contains("memory_mib="), "{}", told[1]);
+    assert!(told[2].contains("ready") && told[2].contains(broker.address()), "{}", told[2]);
 }
 
 #[test]

@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
 
+use caudal_broker_runtime::sizing::{Share, Sizing};
 use caudal_broker_runtime::stalls::Outstanding;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::sizes::Sizes;
 use crate::limits;
 
 /// Clients that are remembered before those that have disconnected are removed.
@@ -22,18 +24,49 @@ pub(crate) struct ByClient<T, K = IpAddr>(Mutex<BTreeMap<K, Weak<T>>>);
 #[derive(Debug)]
 pub(crate) struct Clients {
     pub memory: ByClient<Memory>,
+    pub sizes: Sizes,
     /// Bounds the sum of the clients' request reserves, in bytes.
     pub request_reserve: Arc<Semaphore>,
-}
-
-impl Default for Clients {
-    fn default() -> Clients {
-        let request_reserve = Arc::new(Semaphore::new(limits::REQUEST_RESERVE_BYTES));
-        Clients { memory: ByClient::default(), request_reserve }
-    }
+    /// Bounds the sum of the clients' [`ReadPermit::Exclusive`], in bytes.
+    large_requests: Arc<Semaphore>,
+    /// Bounds the flow-control windows of streams that are not being read, in bytes.
+    pub windows: Arc<Semaphore>,
+    /// Requests that are arriving or being served. This and the next three are sums of the shards' counters.
+    pub requests: Arc<Outstanding>,
+    /// Batches that wait for their outcome.
+    pub writes: Arc<Outstanding>,
+    pub responses: Arc<Outstanding>,
+    /// The state of open requests and streams.
+    pub streams: Arc<Outstanding>,
+    /// The used bytes of all reserves for responses.
+    pub reserved_responses: AtomicUsize,
 }
 
 impl Clients {
+    pub(crate) fn new(sizing: Sizing) -> Clients {
+        let sizes = Sizes::new(sizing);
+        Clients {
+            memory: ByClient::default(),
+            sizes,
+            request_reserve: Arc::new(Semaphore::new(sizes.request_reserve.broker)),
+            large_requests: Arc::new(Semaphore::new(sizes.large_requests)),
+            windows: Arc::new(Semaphore::new(sizing.bytes(Share::WINDOWS))),
+            requests: outstanding(sizes.unreserved_requests.broker),
+            writes: outstanding(sizes.writes),
+            responses: outstanding(sizes.responses.broker),
+            streams: outstanding(sizing.bytes(Share::STREAMS)),
+            reserved_responses: AtomicUsize::new(0),
+        }
+    }
+
+    /// Waits until a client has no other large request, and the broker has space for this one.
+    pub(crate) async fn admit_large(&self, client: &Memory, bytes: usize) -> Option<ReadPermit> {
+        let own = Arc::clone(&client.last).acquire_owned().await.ok()?;
+        let bytes = u32::try_from(bytes.min(self.sizes.large_requests)).ok()?;
+        let shared = Arc::clone(&self.large_requests).acquire_many_owned(bytes).await.ok()?;
+        Some(ReadPermit::Exclusive([own, shared]))
+    }
+
     /// Waits until a client's reserve has space for a whole request. `None` if the request is too large for the reserve.
     pub(crate) async fn reserve(&self, client: &Memory, bytes: usize) -> Option<ReadPermit> {
         if bytes > limits::ORDINARY_REQUEST_BYTES {
@@ -50,8 +83,8 @@ impl Clients {
 pub enum ReadPermit {
     /// The size of the request, from the client's reserve and from the broker's.
     Reserved([OwnedSemaphorePermit; 2]),
-    /// For one request of any size.
-    Exclusive(OwnedSemaphorePermit),
+    /// The client's turn for one request of any size, and that size from the broker's budget.
+    Exclusive([OwnedSemaphorePermit; 2]),
 }
 
 impl ReadPermit {
@@ -62,11 +95,6 @@ impl ReadPermit {
             ReadPermit::Exclusive(_) => 0,
         }
     }
-
-    /// Whether it is valid for a request of this size.
-    pub fn covers(&self, bytes: usize) -> bool {
-        matches!(self, ReadPermit::Exclusive(_)) || bytes <= self.reserved_bytes()
-    }
 }
 
 /// What one client has in memory.
@@ -74,6 +102,8 @@ impl ReadPermit {
 pub(crate) struct Memory {
     /// Bytes of incompletely received messages.
     pub partial: Arc<Outstanding>,
+    /// The memory of complete requests that have no response yet.
+    pub served: Arc<Outstanding>,
     /// Bytes of answers that it has not read.
     pub answers: Arc<Outstanding>,
     /// Allows one message to be read on when there is no room for more.
@@ -84,17 +114,21 @@ pub(crate) struct Memory {
     pub reserved_responses: AtomicUsize,
 }
 
-impl Default for Memory {
-    fn default() -> Memory {
-        let outstanding = |max| Arc::new(Outstanding::new(max));
+impl Memory {
+    pub(crate) fn new(sizes: &Sizes) -> Memory {
         Memory {
-            partial: outstanding(limits::INCOMPLETE_BYTES_TOGETHER),
-            answers: outstanding(limits::RESPONSE_BYTES_PER_CLIENT_MAX),
+            partial: outstanding(sizes.unreserved_requests.client),
+            served: outstanding(sizes.requests.client),
+            answers: outstanding(sizes.responses.client),
             last: Arc::new(Semaphore::new(1)),
-            request_reserve: Arc::new(Semaphore::new(limits::REQUEST_RESERVE_BYTES_PER_CLIENT)),
+            request_reserve: Arc::new(Semaphore::new(sizes.request_reserve.client)),
             reserved_responses: AtomicUsize::new(0),
         }
     }
+}
+
+fn outstanding(max: usize) -> Arc<Outstanding> {
+    Arc::new(Outstanding::new(max))
 }
 
 impl<T, K> Default for ByClient<T, K> {

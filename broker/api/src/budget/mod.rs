@@ -6,6 +6,7 @@ pub(crate) mod clients;
 pub(crate) mod inflating;
 pub(crate) mod permits;
 pub(crate) mod sent_ahead;
+mod sizes;
 pub(crate) mod slots;
 pub(crate) mod steps;
 pub(crate) mod turns;
@@ -16,10 +17,13 @@ use std::sync::Arc;
 pub use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
+pub use caudal_broker_runtime::sizing::{Share, Sizing};
 pub use caudal_broker_runtime::stalls::Progress;
+use tokio::sync::OwnedSemaphorePermit;
 
 pub use self::clients::ReadPermit;
 pub use self::sent_ahead::LOOK;
+pub use self::sizes::Sizes;
 pub use self::slots::RequestSlot;
 pub use self::steps::Next;
 pub use self::turns::{Steps, Turns};
@@ -43,6 +47,19 @@ impl RequestContext {
     /// Closes the connection if the client stops sending a request, or stops reading a response.
     pub fn watch_progress(&self, client: &ClientConnection) -> Arc<Progress> {
         self.meter.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
+    }
+
+    pub fn sizing(&self) -> Sizing {
+        self.views.sizing
+    }
+
+    /// Reserves memory for the flow-control window of a stream that is not being read, which its client can fill.
+    ///
+    /// # Errors
+    /// `Throttled`: too many streams wait.
+    pub fn reserve_window(&self, bytes: u32) -> Result<OwnedSemaphorePermit, Refusal> {
+        let permit = Arc::clone(&self.slots.clients.windows).try_acquire_many_owned(bytes);
+        permit.map_err(|_| Refusal::Throttled { limit: "the memory for producers that have to wait" })
     }
 
     pub fn turns(&self) -> &Turns {

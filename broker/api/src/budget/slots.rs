@@ -21,7 +21,11 @@ use parking_lot::Mutex;
 
 use self::responses::Charges;
 use super::clients::{Clients, Memory, ReadPermit};
+use super::sizes::Limit;
+use crate::errors::invalid;
 use crate::limits;
+
+const REQUEST_MEMORY: &str = "the memory for messages that are not whole yet";
 
 /// A connection with fewer unused requests than this is never closed for others: a client may open some in advance.
 const UNUSED_MIN: usize = 64;
@@ -64,9 +68,11 @@ struct Share {
     ending: AtomicUsize,
     /// Bytes of incompletely received messages.
     partial: Outstanding,
+    /// The memory of complete requests that have no response yet.
+    served: Outstanding,
     /// Bytes of answers that it has not read.
     answers: Outstanding,
-    /// The same two on all shards.
+    /// The same three on all shards.
     memory: Arc<Memory>,
 }
 
@@ -75,7 +81,8 @@ impl Share {
         let (requests, ending) = Default::default();
         let partial = Outstanding::on_one_shard(Arc::clone(&memory.partial));
         let answers = Outstanding::on_one_shard(Arc::clone(&memory.answers));
-        Share { requests, ending, partial, answers, memory }
+        let served = Outstanding::on_one_shard(Arc::clone(&memory.served));
+        Share { requests, ending, partial, served, answers, memory }
     }
 }
 
@@ -88,8 +95,13 @@ struct ClientShares {
 /// The slots of one shard.
 #[derive(Debug)]
 pub(crate) struct RequestSlots {
-    meter: Arc<ShardMeter>,
-    clients: Arc<Clients>,
+    pub(super) meter: Arc<ShardMeter>,
+    pub(super) clients: Arc<Clients>,
+    /// The shard's parts of the broker's counters in [`Clients`].
+    requests: Outstanding,
+    pub(super) writes: Outstanding,
+    responses: Outstanding,
+    streams: Outstanding,
     /// As in each share.
     ending: AtomicUsize,
     known: Mutex<ClientShares>,
@@ -102,6 +114,7 @@ pub struct RequestSlot {
     origin: Arc<Origin>,
     share: Arc<Share>,
     partial: AtomicUsize,
+    served: AtomicUsize,
     charges: Mutex<Charges>,
     is_used: AtomicBool,
 }
@@ -109,7 +122,17 @@ pub struct RequestSlot {
 impl RequestSlots {
     /// `meter` is the shard's; `clients` are shared by all shards.
     pub(crate) fn new(meter: Arc<ShardMeter>, clients: Arc<Clients>) -> RequestSlots {
-        RequestSlots { meter, clients, ending: AtomicUsize::new(0), known: Mutex::default() }
+        let part_of = |all| Outstanding::on_one_shard(Arc::clone(all));
+        RequestSlots {
+            requests: part_of(&clients.requests),
+            writes: part_of(&clients.writes),
+            responses: part_of(&clients.responses),
+            streams: part_of(&clients.streams),
+            meter,
+            clients,
+            ending: AtomicUsize::new(0),
+            known: Mutex::default(),
+        }
     }
 
     /// A slot for the next request of a connection.
@@ -126,16 +149,22 @@ impl RequestSlots {
         };
         let own = taken(&share.requests, &share.ending);
         let all = taken(&self.meter.open_requests, &self.ending);
-        origin.open.fetch_add(1, Ordering::Relaxed);
+        let of_connection = origin.open.fetch_add(1, Ordering::Relaxed) + 1;
+        self.streams.add(limits::OPEN_REQUEST_BYTES);
         origin.unused.fetch_add(1, Ordering::Relaxed);
         let (slots, origin) = (Arc::clone(self), Arc::clone(origin));
-        let (partial, charges, is_used) = Default::default();
-        let slot = RequestSlot { slots, origin, share, partial, charges, is_used };
+        let (partial, served, charges, is_used) = Default::default();
+        let slot = RequestSlot { slots, origin, share, partial, served, charges, is_used };
         if own > limits::REQUESTS_PER_CLIENT_MAX && !self.close_unused(Some(&slot.share)) {
             return Err(Refusal::Throttled { limit: "the number of requests of one client" });
         }
         if all > limits::REQUESTS_PER_SHARD_MAX && !self.close_unused(None) {
             return Err(Refusal::Throttled { limit: "the number of requests of one shard" });
+        }
+        let is_reserved = of_connection <= limits::REQUESTS_PER_CONNECTION_RESERVED
+            || own <= limits::REQUESTS_PER_CLIENT_RESERVED;
+        if !is_reserved && self.streams.is_full() && !self.close_unused(None) {
+            return Err(Refusal::Throttled { limit: "the memory for open requests" });
         }
         Ok(slot)
     }
@@ -151,8 +180,8 @@ impl RequestSlots {
         }
         origins.push(Arc::downgrade(origin));
         let share = shares.get(&origin.address).and_then(Weak::upgrade);
-        let share = share
-            .unwrap_or_else(|| Arc::new(Share::new(self.clients.memory.of(origin.address, Memory::default))));
+        let memory = || self.clients.memory.of(origin.address, || Memory::new(&self.clients.sizes));
+        let share = share.unwrap_or_else(|| Arc::new(Share::new(memory())));
         shares.insert(origin.address, Arc::downgrade(&share));
         share
     }
@@ -190,10 +219,10 @@ impl RequestSlot {
         }
     }
 
-    /// Waits until more of a request of `bytes` may be read. If the client's budget is full, that needs a permit, which the
+    /// Waits until more of a request of `bytes` may be read. If the client's or the broker's budget is full, that needs a permit, which the
     /// caller keeps until the request is complete.
     pub async fn may_grow(&self, bytes: usize) -> Option<ReadPermit> {
-        if !self.share.partial.is_full() {
+        if !(self.share.partial.is_full() || self.slots.requests.is_full() || self.slots.writes.is_full()) {
             return None;
         }
         // Boxed, or every idle connection would carry the memory of this wait.
@@ -201,19 +230,24 @@ impl RequestSlot {
     }
 
     async fn wait_for_permit(&self, bytes: usize) -> Option<ReadPermit> {
+        // A complete request adds to the writes. They end without any further request, so this wait blocks no other.
+        have_room([&self.slots.writes]).await;
+        if !self.share.partial.is_full() && !self.slots.requests.is_full() {
+            return None;
+        }
         let memory = &self.share.memory;
         tokio::select! {
             biased;
             Some(permit) = self.slots.clients.reserve(memory, bytes) => Some(permit),
-            Ok(permit) = Arc::clone(&memory.last).acquire_owned() => Some(ReadPermit::Exclusive(permit)),
-            () = has_room(&self.share.partial) => None,
+            Some(permit) = self.slots.clients.admit_large(memory, bytes) => Some(permit),
+            () = have_room([&self.share.partial, &self.slots.requests]) => None,
         }
     }
 
     /// Sets how many bytes of an incomplete message lie in memory.
     ///
     /// # Errors
-    /// `Throttled`: the client, or the shard, has too many such bytes.
+    /// `Throttled`: the client, the shard or the broker has too many such bytes. `InvalidArgument`: this request alone has.
     pub fn holds(&self, partial: usize) -> Result<(), Refusal> {
         let before = self.partial.swap(partial, Ordering::Relaxed);
         if before == 0 && partial == 0 {
@@ -223,21 +257,67 @@ impl RequestSlot {
         let all = &self.slots.meter.partial_bytes;
         all.fetch_sub(before, Ordering::Relaxed);
         let all = all.fetch_add(partial, Ordering::Relaxed) + partial;
-        let more = if partial > limits::SHORT_MESSAGE_BYTES { 0 } else { limits::INCOMPLETE_BYTES_FOR_SHORT };
-        let mut client_max = limits::INCOMPLETE_BYTES_PER_CLIENT_MAX + more;
-        if partial <= limits::ORDINARY_REQUEST_BYTES {
-            client_max += limits::INCOMPLETE_BYTES_FOR_ORDINARY;
+        self.slots.requests.change(before, partial);
+        if partial == 0 {
+            return Ok(());
         }
-        let is_full = self.share.partial.bytes() > client_max || all > limits::INCOMPLETE_BYTES_MAX + more;
-        match partial > 0 && is_full {
-            true => Err(Refusal::Throttled { limit: "the memory for messages that are not whole yet" }),
-            false => Ok(()),
+        self.check_requests(partial)?;
+        let sizes = &self.slots.clients.sizes;
+        let extra = self.extra(partial);
+        if self.share.partial.bytes() > sizes.incomplete_per_client + extra.client
+            || all > sizes.incomplete_per_shard + extra.broker
+        {
+            return Err(Refusal::Throttled { limit: REQUEST_MEMORY });
         }
+        Ok(())
+    }
+
+    /// Sets the memory of a complete request that has no response yet.
+    ///
+    /// # Errors
+    /// As [`RequestSlot::holds`].
+    pub fn serves(&self, bytes: usize) -> Result<(), Refusal> {
+        let before = self.served.swap(bytes, Ordering::Relaxed);
+        self.share.served.change(before, bytes);
+        self.slots.requests.change(before, bytes);
+        if bytes > before { self.check_requests(bytes) } else { Ok(()) }
+    }
+
+    /// Checks the memory of all requests, after one of them has grown to `bytes`.
+    fn check_requests(&self, bytes: usize) -> Result<(), Refusal> {
+        let sizes = &self.slots.clients.sizes;
+        if bytes > sizes.requests.client {
+            let why = format!(
+                "it takes more than the {} MiB that this broker's memory allows; send smaller requests, or raise \
+                 memory_bytes",
+                sizes.requests.client >> 20
+            );
+            return Err(invalid("request", why));
+        }
+        let extra = self.extra(bytes);
+        let of_client = self.share.partial.bytes() + self.share.served.bytes();
+        // Requests that were already arriving when the budget for writes filled up have overrun it.
+        let of_broker = self.slots.requests.bytes() + self.slots.writes.bytes().saturating_sub(sizes.writes);
+        if of_client > sizes.requests.client + extra.client
+            || of_broker > sizes.requests.broker + extra.broker
+        {
+            return Err(Refusal::Throttled { limit: REQUEST_MEMORY });
+        }
+        Ok(())
+    }
+
+    /// How far a request of this size may exceed the limits, so that larger ones are throttled first.
+    fn extra(&self, bytes: usize) -> Limit {
+        let sizes = &self.slots.clients.sizes;
+        let short = if bytes <= limits::SHORT_MESSAGE_BYTES { sizes.extra_for_short } else { 0 };
+        let ordinary = if bytes <= limits::ORDINARY_REQUEST_BYTES { sizes.extra_for_ordinary } else { 0 };
+        Limit { client: short + ordinary, broker: short }
     }
 }
 
-async fn has_room(of: &Outstanding) {
-    poll_fn(|cx| match of.has_room(cx.waker()) {
+/// Waits until none of the budgets is full.
+async fn have_room<const N: usize>(budgets: [&Outstanding; N]) {
+    poll_fn(|cx| match budgets.iter().all(|budget| budget.has_room(cx.waker())) {
         true => Poll::Ready(()),
         false => Poll::Pending,
     })
@@ -249,7 +329,9 @@ impl Drop for RequestSlot {
         self.used();
         // Lowering the number is never refused.
         let _ = self.holds(0);
+        let _ = self.serves(0);
         self.handed_out(0);
+        self.slots.streams.release(limits::OPEN_REQUEST_BYTES);
         self.origin.open.fetch_sub(1, Ordering::Relaxed);
         if self.origin.closing.load(Ordering::Relaxed) {
             self.share.ending.fetch_sub(1, Ordering::Relaxed);
@@ -262,10 +344,27 @@ impl Drop for RequestSlot {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_runtime::sizing::Sizing;
+
     use super::*;
 
     pub(super) fn slots() -> Arc<RequestSlots> {
-        of_shard(&Arc::default())
+        of_shard(&ample())
+    }
+
+    fn ample() -> Arc<Clients> {
+        Arc::new(Clients::new(Sizing::ample(2)))
+    }
+
+    /// The shards of a broker with the least memory.
+    pub(super) fn small_shards() -> [Arc<RequestSlots>; 2] {
+        let clients = Arc::new(Clients::new(Sizing::new(*limits::MEMORY_BYTES.start(), 2, 2)));
+        [of_shard(&clients), of_shard(&clients)]
+    }
+
+    async fn is_pending(future: impl Future) -> bool {
+        let mut future = std::pin::pin!(future);
+        poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
     }
 
     fn of_shard(clients: &Arc<Clients>) -> Arc<RequestSlots> {
@@ -349,7 +448,7 @@ mod tests {
 
     #[tokio::test]
     async fn where_a_client_has_much_in_memory_one_of_its_messages_goes_on() {
-        let clients = Arc::default();
+        let clients = ample();
         let [one, other] = [(); 2].map(|()| of_shard(&clients).take(&origin(1)).unwrap());
         one.holds(limits::INCOMPLETE_BYTES_TOGETHER).unwrap();
         let last = one.may_grow(limits::ORDINARY_REQUEST_BYTES + 1).await;
@@ -373,7 +472,7 @@ mod tests {
             slot.holds(limits::INCOMPLETE_BYTES_TOGETHER).unwrap();
             let mut permits = Vec::new();
             while let Some(permit @ ReadPermit::Reserved(_)) = slot.may_grow(bytes).await {
-                assert!(permit.covers(bytes) && !permit.covers(bytes + 1));
+                assert_eq!(permit.reserved_bytes(), bytes);
                 permits.push(permit);
             }
             reserved.push(permits.len() * bytes);
@@ -387,7 +486,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_client_has_one_share_of_the_memory_on_all_shards() {
-        let clients = Arc::default();
+        let clients = ample();
         let [one, other] = [(); 2].map(|()| of_shard(&clients).take(&origin(1)).unwrap());
         assert!(one.holds(limits::INCOMPLETE_BYTES_PER_CLIENT_MAX).is_ok());
         assert!(other.holds(limits::ORDINARY_REQUEST_BYTES + 1).is_err());
@@ -396,6 +495,52 @@ mod tests {
         assert!(poll_fn(|cx| Poll::Ready(waits.as_mut().poll(cx).is_pending())).await);
         // The task ends when the other shard wakes it.
         tokio::join!(waits, async { one.built(0) });
+    }
+
+    #[test]
+    fn the_requests_of_all_clients_and_shards_share_one_limit() {
+        let shards = small_shards();
+        let sizes = shards[0].clients.sizes;
+        let mut admitted = Vec::new();
+        for host in 0..100 {
+            let slot = shards[usize::from(host % 2)].take(&origin(host)).unwrap();
+            let result = if host % 3 == 0 { slot.serves(3 << 20) } else { slot.holds(3 << 20) };
+            admitted.extend(result.ok().map(|()| slot));
+        }
+        assert_eq!(admitted.len() * (3 << 20), sizes.requests.broker);
+        let other = shards[0].take(&origin(200)).unwrap();
+        assert!(other.holds(limits::SHORT_MESSAGE_BYTES).is_ok(), "members of groups are heard");
+        drop(admitted);
+        assert!(other.holds(sizes.incomplete_per_client).is_ok());
+        let too_large = other.holds(sizes.incomplete_per_client + 1).unwrap_err();
+        assert!(too_large.to_string().contains("memory_bytes"), "a retry would not help: {too_large}");
+        drop(other);
+        assert_eq!(shards[0].clients.requests.bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn kafka_requests_wait_for_the_large_requests_and_the_writes_of_other_clients() {
+        let [one, other] = small_shards();
+        let largest = limits::BATCH_BYTES_CEILING;
+        let first = one.take(&origin(1)).unwrap();
+        let second = other.take(&origin(2)).unwrap();
+        first.holds(one.clients.sizes.unreserved_requests.broker).unwrap();
+        let permit = first.may_grow(largest).await;
+        assert!(is_pending(second.may_grow(largest)).await);
+        drop((permit, first));
+        one.writes.add(one.clients.sizes.writes);
+        assert!(is_pending(second.may_grow(largest)).await);
+        one.writes.release(1);
+        assert!(second.may_grow(largest).await.is_none());
+    }
+
+    #[test]
+    fn open_requests_are_limited_by_the_memory_but_other_clients_keep_some() {
+        let [one, other] = small_shards();
+        let greedy = fill(&one, &origin(1));
+        assert_eq!(greedy.len(), 511);
+        assert_eq!(fill(&other, &origin(2)).len(), limits::REQUESTS_PER_CLIENT_RESERVED);
+        assert_eq!(fill(&one, &origin(1)).len(), limits::REQUESTS_PER_CONNECTION_RESERVED);
     }
 
     #[tokio::test]

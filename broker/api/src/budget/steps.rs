@@ -78,7 +78,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_step_is_taken_elsewhere_and_the_others_here() {
-        let elsewhere = Inflating::new(Readers::start(Clock::start()).unwrap());
+        let elsewhere = Inflating::new(Readers::start(Clock::start()).unwrap(), 2);
         let client = IpAddr::from([10, 0, 0, 1]);
         let next = Arc::new(Next::default());
         let said = Arc::clone(&next);

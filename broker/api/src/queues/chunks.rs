@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use super::limits::{CACHE_BYTES_MAX, CACHE_MS, CHUNK_BYTES, INDEX_AT_ONCE_BYTES, READ_BYTES, READ_WAIT};
 use super::positions::topic_of;
 use crate::RequestContext;
+use crate::budget::{Share, Sizing};
 use crate::limits::INFLATE_BYTES_MAX;
 
 /// Everything that a ready leader had at the offsets from the one that was read up to `to`. Only that proves a record's absence.
@@ -87,11 +88,10 @@ impl Cache {
         }
     }
 
-    pub(super) fn evict(&self, now_ms: u64) {
+    pub(super) fn evict(&self, now_ms: u64, sizing: Sizing) {
+        let bytes_max = sizing.bytes(Share::QUEUE_CACHE).min(CACHE_BYTES_MAX);
         let Cached { chunks, order, bytes } = &mut *self.0.lock();
-        while let Some((_, key)) =
-            order.pop_front_if(|it| it.0 + CACHE_MS < now_ms || *bytes > CACHE_BYTES_MAX)
-        {
+        while let Some((_, key)) = order.pop_front_if(|it| it.0 + CACHE_MS < now_ms || *bytes > bytes_max) {
             *bytes -= chunks.remove(&key).map_or(0, |chunk| chunk.bytes);
         }
     }
@@ -228,11 +228,11 @@ mod tests {
             let chunk = Chunk { to: from + 10, bytes: CACHE_BYTES_MAX / 2, ..Chunk::default() };
             cache.insert((true, partition, from), Arc::new(chunk), 0);
         }
-        cache.evict(0);
+        cache.evict(0, Sizing::ample(1));
         let ends = [9, 10, 29, 30].map(|offset| cache.get((true, partition, offset)).map(|chunk| chunk.to));
         assert_eq!(ends, [None, Some(20), Some(30), None]);
         assert!(cache.get((false, partition, 10)).is_none());
-        cache.evict(CACHE_MS + 1);
+        cache.evict(CACHE_MS + 1, Sizing::ample(1));
         assert_eq!(cache.0.lock().bytes, 0);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(DEAD_LETTER_INTERVAL).await;
         while movers.try_join_next().is_some() {}
-        context.queues.chunks.evict(context.clock.now().mono_ms);
+        context.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
         for home in context.local_homes() {
             let dead = context.coordinate_here(Request::new("", Action::ListDead(home))).await;
             for queue in dead.map(|dead| dead.names).unwrap_or_default() {

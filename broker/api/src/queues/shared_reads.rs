@@ -77,7 +77,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(context: &'a RequestContext, rules: &Rules, reads: &'a [Read]) -> Reader<'a> {
-        context.queues.chunks.evict(context.clock.now().mono_ms);
+        context.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
         Reader { context, uncommitted: rules.read_uncommitted, reads, found: vec![Ok(None); reads.len()] }
     }
 

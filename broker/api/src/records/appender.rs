@@ -75,7 +75,7 @@ impl<T> Appender<T> {
             gathered: Gathered::default(),
             outcomes: Arc::default(),
             arrived: VecDeque::new(),
-            sent_ahead: SentAhead::new(Arc::clone(&context.meter)),
+            sent_ahead: SentAhead::new(Arc::clone(&context.slots)),
             in_flight: Vec::new(),
             free: Vec::new(),
             corrections: None,

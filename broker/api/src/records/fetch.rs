@@ -107,10 +107,11 @@ async fn decode(
     left: &mut usize,
 ) -> Result<Vec<v1::FetchedRecord>, v1::PartitionError> {
     let (room, is_first) = (*left, *left == limits::FETCH_BYTES_MAX);
+    let is_quick = is_first && plain::is_quick(&batches);
     if let Some(slot) = context.slot().filter(|_| is_first) {
-        slot.builds(limits::INFLATE_BYTES_MAX).await;
+        slot.builds(if is_quick { limits::PLAIN_AT_ONCE_BYTES } else { limits::INFLATE_BYTES_MAX }).await;
     }
-    let decoded = if is_first && plain::is_quick(&batches) {
+    let decoded = if is_quick {
         plain::decode(&batches, from, room)
     } else {
         let decoded = context.offload(move || plain::decode(&batches, from, room));

@@ -30,19 +30,22 @@ type RecordParts<'a> = (Option<&'a [u8]>, &'a [u8], Vec<(&'a str, Option<&'a [u8
 /// What the shards of a broker share.
 pub(crate) struct Validating {
     threads: Permits<TopicId>,
+    per_user: usize,
     /// Anonymous callers have no such limit, because they cannot be told apart.
     users: ByClient<Semaphore, String>,
     /// After a failed catch-up, batches fail at once until this time. Otherwise a request would wait once per partition.
     retry_at_ms: AtomicU64,
 }
 
-impl Default for Validating {
-    /// One topic gets at most half of the cores, and half of the threads.
-    fn default() -> Validating {
+impl Validating {
+    /// The memory allows this many decompressed `batches`. One topic gets at most half of the cores, and half of the threads.
+    pub(crate) fn new(batches: usize) -> Validating {
+        let threads = batches.min(VALIDATING_AT_ONCE);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let per_topic = cores.clamp(2, VALIDATING_AT_ONCE) / 2;
+        let per_topic = (cores.min(threads) / 2).max(1);
         Validating {
-            threads: Permits::new(per_topic, VALIDATING_AT_ONCE),
+            threads: Permits::new(per_topic, threads),
+            per_user: (threads * VALIDATING_PER_USER / VALIDATING_AT_ONCE).max(1),
             users: ByClient::default(),
             retry_at_ms: AtomicU64::new(0),
         }
@@ -174,7 +177,7 @@ impl RequestContext {
         }
         let user = self
             .caller_name()
-            .map(|name| self.validating.users.of(name, || Semaphore::new(VALIDATING_PER_USER)));
+            .map(|name| self.validating.users.of(name, || Semaphore::new(self.validating.per_user)));
         let permit = self.validating.threads.take_within(topic.id, user).await;
         let (topic, batch, (sender, receiver)) = (Arc::clone(topic), batch.clone(), oneshot::channel());
         tokio::task::spawn_blocking(move || {

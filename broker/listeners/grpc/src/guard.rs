@@ -140,6 +140,7 @@ where
                 context.run_in_steps(self.service.call(request), &next).await?
             }
         };
+        slot.serves(0)?;
         if let Some(status) = response.extensions().get::<tonic::Status>().and_then(understood) {
             response = status.into_http();
         }

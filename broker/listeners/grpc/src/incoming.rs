@@ -28,10 +28,14 @@ struct Framing {
     missing: usize,
     /// Bytes of the current message that have arrived.
     partial: usize,
+    /// The size of the last complete message.
+    last: usize,
     /// How many messages are complete.
     messages: u64,
     /// The size of a complete message that takes long to decode.
     long: usize,
+    /// The memory that complete messages keep until the response.
+    served: usize,
     weight: Weight,
 }
 
@@ -42,8 +46,10 @@ impl Framing {
             prefixed: 0,
             missing: 0,
             partial: 0,
+            last: 0,
             messages: 0,
             long: 0,
+            served: 0,
             weight,
         }
     }
@@ -70,6 +76,8 @@ impl Framing {
             }
             if self.missing == 0 {
                 self.long += if self.weight.is_long() { self.partial } else { 0 };
+                self.served += self.weight.served_bytes();
+                self.last = self.partial;
                 self.partial = 0;
                 self.messages += 1;
             }
@@ -109,13 +117,16 @@ impl Measured {
         if self.framing.messages > 1 {
             self.slot.used();
         }
-        self.slot.holds(self.framing.partial + self.framing.long)
+        // The decoder reuses the buffer of the last message, whose pages are in memory before they are filled.
+        let Framing { partial, missing, last, .. } = self.framing;
+        self.slot.holds(partial.max(last.min(partial + missing)))?;
+        self.slot.serves(self.framing.served)
     }
 }
 
 impl Drop for Measured {
     fn drop(&mut self) {
-        // The request needs no more memory.
+        // Nothing more arrives.
         self.slot.used();
         let _ = self.slot.holds(0);
     }
@@ -129,9 +140,7 @@ impl HttpBody for Measured {
         let this = self.get_mut();
         if let Some(frame) = this.held.take() {
             this.framing.long = 0;
-            return Poll::Ready(Some(
-                this.slot.holds(this.framing.partial).map(|()| frame).map_err(|e| status(&e)),
-            ));
+            return Poll::Ready(Some(Ok(frame)));
         }
         let frame = Pin::new(&mut this.body).poll_frame(cx);
         if frame.is_pending() {

@@ -45,6 +45,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api::budget::Sizing;
 use caudal_broker_api::listener::{
     Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
 };
@@ -122,7 +123,8 @@ async fn serve(
     };
     let health = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
     let service = table::Router(health.prepare());
-    let large_windows = LargeWindows::default();
+    let sizing = context.sizing();
+    let large_windows = LargeWindows::new(sizing);
     let near =
         guard::Guarded { service, context: Arc::clone(&context), extensions, hosts, large_windows: None };
     let distant = guard::Guarded { large_windows: Some(large_windows.clone()), ..near.clone() };
@@ -136,9 +138,12 @@ async fn serve(
         }
         _ => Some(accepted),
     });
-    let near =
-        server(limits::STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(near, near_incoming, stopping);
-    let distant = server(limits::LARGE_STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
+    let near = server(sizing, limits::STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
+        near,
+        near_incoming,
+        stopping,
+    );
+    let distant = server(sizing, limits::LARGE_STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
         distant,
         ReceiverStream::new(distant_incoming),
         context.stopping(),
@@ -154,13 +159,13 @@ async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
 }
 
 /// The transport's settings; the limits have their reasons.
-fn server(stream_window_bytes: u32) -> Server {
+fn server(sizing: Sizing, stream_window_bytes: u32) -> Server {
     let ping = Duration::from_millis(limits::HTTP2_PING_MS);
     Server::builder()
         .accept_http1(true)
-        .initial_stream_window_size(stream_window_bytes)
-        .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
-        .max_frame_size(limits::HTTP2_FRAME_BYTES_MAX)
+        .initial_stream_window_size(sizing.window_bytes(stream_window_bytes))
+        .initial_connection_window_size(sizing.window_bytes(limits::CONNECTION_WINDOW_BYTES))
+        .max_frame_size(sizing.window_bytes(limits::HTTP2_FRAME_BYTES_MAX))
         .http2_adaptive_window(Some(false))
         .http2_max_header_list_size(limits::HTTP2_HEADERS_BYTES_MAX)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)

@@ -2,7 +2,8 @@
 //!
 //! Three limits bound the memory of a stream: bytes ([`limits::PRODUCE_WINDOW_BYTES`]), batches
 //! ([`limits::PRODUCE_IN_FLIGHT_MAX`]) and answers that the client has not read. All producers together have a limit too
-//! ([`Appender`]). When one is reached, the stream is not read, and HTTP/2 makes the client wait.
+//! ([`Appender`]). When one is reached, the stream is not read, and HTTP/2 makes the client wait. What the client
+//! can send meanwhile must fit into the broker's memory; otherwise the stream ends with a retriable error.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle, Rece
 use caudal_proto::v1;
 use caudal_proto::v1::produce_stream_request::Message as Asked;
 use caudal_proto::v1::produce_stream_response::Message as Told;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
@@ -28,21 +30,40 @@ type Outcome = Result<Receipt, Refusal>;
 /// Serves one stream until the client has ended it and every batch is answered, or an error ends it.
 ///
 /// # Errors
-/// A message is malformed, a batch with `acks=none` is refused, or the broker stops.
+/// A message is malformed, a batch with `acks=none` is refused, too many streams wait, or the broker stops.
 pub(crate) async fn serve(
     context: RequestContext,
     mut requests: Streaming<v1::ProduceStreamRequest>,
     outlet: Outlet<v1::ProduceStreamResponse>,
 ) -> Result<(), Status> {
     let acks = open(requests.message().await?).map_err(|refusal| status(&refusal))?;
+    let mut requests = Some(requests);
     let stopping = context.stopping();
     tokio::pin!(stopping);
     let mut stream = Stream::new(context, acks, outlet);
     stream.tell_opened();
     let (mut reading, mut end) = (true, Ok(()));
+    let window_bytes = stream.context.sizing().window_bytes(limits::STREAM_WINDOW_BYTES);
+    let mut window: Option<OwnedSemaphorePermit> = None;
     while reading || stream.appender.in_flight() > 0 {
         // Once for both uses: time gives a quota room.
         let has_room = stream.has_room();
+        // The decoder keeps the buffer of the last batch, which no other budget counts once that is answered.
+        let waiting_bytes =
+            window_bytes + if stream.appender.in_flight() == 0 { stream.last_bytes } else { 0 };
+        let is_waiting = reading && !has_room;
+        window.take_if(|permit| !is_waiting || permit.num_permits() != waiting_bytes as usize);
+        if is_waiting && window.is_none() {
+            match stream.context.reserve_window(waiting_bytes) {
+                Ok(permit) => window = Some(permit),
+                Err(refusal) => {
+                    // Frees what has arrived. The client repeats the batches that get no result.
+                    requests = None;
+                    (reading, end) = (false, Err(status(&refusal)));
+                    continue;
+                }
+            }
+        }
         tokio::select! {
             biased;
             first = stream.appender.next(&stream.context) => {
@@ -51,7 +72,7 @@ pub(crate) async fn serve(
                     stream.finish(next)?;
                 }
             }
-            request = requests.message(), if reading && has_room => match request? {
+            request = next(&mut requests), if reading && has_room => match request? {
                 Some(v1::ProduceStreamRequest { message: Some(Asked::Send(send)) }) => stream.send(send).await?,
                 Some(_) => return Err(status(&invalid("message", "only `send` is allowed after `open`"))),
                 None => reading = false,
@@ -65,6 +86,15 @@ pub(crate) async fn serve(
         }
     }
     end
+}
+
+async fn next(
+    requests: &mut Option<Streaming<v1::ProduceStreamRequest>>,
+) -> Result<Option<v1::ProduceStreamRequest>, Status> {
+    match requests {
+        Some(requests) => requests.message().await,
+        None => Ok(None),
+    }
 }
 
 fn open(first: Option<v1::ProduceStreamRequest>) -> Result<Acks, Refusal> {
@@ -93,6 +123,8 @@ struct Stream {
     tag_of: BTreeMap<Named, u32>,
     /// The sequence number of the last batch.
     sequence: u64,
+    /// The size of the last batch.
+    last_bytes: u32,
 
     /// Bytes that are free again but not granted yet.
     ungranted: u64,
@@ -101,7 +133,17 @@ struct Stream {
 impl Stream {
     fn new(context: RequestContext, acks: Acks, outlet: Outlet<v1::ProduceStreamResponse>) -> Stream {
         let (appender, partitions, tag_of) = (Appender::new(&context), Vec::new(), BTreeMap::new());
-        Stream { context, acks, outlet, appender, partitions, tag_of, sequence: 0, ungranted: 0 }
+        Stream {
+            context,
+            acks,
+            outlet,
+            appender,
+            partitions,
+            tag_of,
+            sequence: 0,
+            last_bytes: 0,
+            ungranted: 0,
+        }
     }
 
     fn tell(&self, message: Told) {
@@ -138,6 +180,7 @@ impl Stream {
             return Err(status(&invalid("sequence", why)));
         }
         self.sequence = sequence;
+        self.last_bytes = bytes as u32;
         let tag = match self.tag(send.topic, send.partition) {
             Ok(tag) => tag,
             Err(refusal) => {

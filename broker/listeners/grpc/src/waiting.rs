@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::budget::Sizing;
 use caudal_broker_api::listener::{Accepted, Starting};
 use tonic::Status;
 use tonic::body::Body;
@@ -21,7 +22,10 @@ pub async fn serve(connections: Accepted, starting: Starting) -> io::Error {
         connection::incoming(connections, |connection| ClientConnection::new(PROTOCOL.name, connection));
     // There is no graceful shutdown: open connections would outlive it, and get this response forever. They end when this future
     // is dropped, and their clients connect again.
-    match server().serve_with_incoming_shutdown(Waiting(starting), incoming, pending()).await {
+    match server(Sizing::ample(1), crate::limits::STREAM_WINDOW_BYTES)
+        .serve_with_incoming_shutdown(Waiting(starting), incoming, pending())
+        .await
+    {
         Err(error) => io::Error::other(error),
         Ok(()) => io::ErrorKind::BrokenPipe.into(),
     }

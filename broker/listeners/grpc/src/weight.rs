@@ -9,7 +9,7 @@ use caudal_broker_api::errors::{Refusal, check_count};
 use super::shapes::{Listed, Part, SHAPES, ShapeId, Shapes, Taken};
 use crate::limits::{
     LONG_FROM_BYTES, LONG_FROM_FIELDS, REQUEST_BYTES_MAX, REQUEST_FIELDS_MAX, SCRAM_MESSAGE_BYTES_MAX,
-    STREAM_MESSAGE_FIELDS_MAX, TEXT_BYTES_MAX, WEIGHED_FROM_BYTES,
+    SHORT_MESSAGE_BYTES, STREAM_MESSAGE_FIELDS_MAX, TEXT_BYTES_MAX, WEIGHED_FROM_BYTES,
 };
 
 /// The capacity of a list relative to its elements: it doubles as it grows.
@@ -67,6 +67,14 @@ impl Weight {
         let is_stream = self.request.is_none_or(|request| request.is_stream);
         let long = |walk: &Walk| walk.fields >= LONG_FROM_FIELDS || walk.taken >= LONG_FROM_BYTES;
         !is_stream && self.message.as_ref().is_some_and(long)
+    }
+
+    /// The memory that the complete message keeps until its response. Streams count theirs in other ways, and a short message is
+    /// within the memory of its request.
+    pub(crate) fn served_bytes(&self) -> usize {
+        let is_unary = self.request.is_some_and(|request| !request.is_stream);
+        let taken = self.message.as_ref().map_or(0, |walk| walk.taken);
+        if is_unary && taken > SHORT_MESSAGE_BYTES { taken } else { 0 }
     }
 
     /// Parses the next bytes of the message.

@@ -124,13 +124,15 @@ fn silence(of_a_request: usize, stall_timeout: Duration) -> Duration {
 pub(super) struct Partial {
     pub(super) client: ClientConnection,
     slot: Option<RequestSlot>,
-    /// Held for a request that is read although the client's budget is full.
-    permit: Option<ReadPermit>,
+    /// Held for a request that is read although a budget is full, with that request's size.
+    permit: Option<(ReadPermit, usize)>,
+    /// The bytes that the slot counts.
+    counted: usize,
 }
 
 impl Partial {
     pub(super) fn new(client: ClientConnection) -> Partial {
-        Partial { client, slot: None, permit: None }
+        Partial { client, slot: None, permit: None, counted: 0 }
     }
 
     /// Takes a slot for a request of this connection.
@@ -143,14 +145,23 @@ impl Partial {
     /// Sets how many bytes of such requests lie in memory.
     pub(super) fn holds(&mut self, context: &RequestContext, bytes: usize) -> Result<(), Refusal> {
         if bytes <= READ_BYTES {
-            (self.slot, self.permit) = (None, None);
+            (self.slot, self.permit, self.counted) = (None, None, 0);
             return Ok(());
         }
         if self.slot.is_none() {
             self.slot = Some(self.slot(context)?);
         }
-        let reserved = self.permit.as_ref().map_or(0, ReadPermit::reserved_bytes);
-        self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(bytes.saturating_sub(reserved)))
+        let reserved = self.permit.as_ref().map_or(0, |(permit, _)| permit.reserved_bytes());
+        let counted = bytes.saturating_sub(reserved);
+        // A connection that waits must not be closed because other clients have filled a budget.
+        if std::mem::replace(&mut self.counted, counted) == counted {
+            return Ok(());
+        }
+        match self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(counted)) {
+            // The permit has set the request's memory aside.
+            Err(Refusal::Throttled { .. }) if self.permit.is_some() => Ok(()),
+            result => result,
+        }
     }
 
     /// Waits until more of a large request may be read. `whole` is its size.
@@ -159,9 +170,9 @@ impl Partial {
             self.slot = Some(self.slot(context)?);
         }
         // The permit may be that of the previous request.
-        self.permit.take_if(|permit| !permit.covers(whole));
+        self.permit.take_if(|(_, bytes)| *bytes < whole);
         if let Some(slot) = self.slot.as_ref().filter(|_| self.permit.is_none()) {
-            self.permit = slot.may_grow(whole).await;
+            self.permit = slot.may_grow(whole).await.map(|permit| (permit, whole));
         }
         Ok(())
     }

@@ -157,9 +157,9 @@ impl Listener for KafkaListener {
     fn serve(&self, endpoint: usize, context: RequestContext, connections: Accepted) -> Serving {
         let (settings, beginnings) = (Arc::clone(&self.settings), Arc::clone(&self.beginnings));
         let share_groups = Arc::clone(&self.share_groups);
-        let sessions = FetchSession::default();
+        let sessions = FetchSession::of_shard(context.sizing());
         sessions.report_usage(&context);
-        share_groups.report_usage(&context);
+        share_groups.start(&context);
         let destinations = Arc::clone(&self.destinations);
         let moved = destinations.register(context.shard());
         Box::pin(serve(context, endpoint, connections, moved, move |context| Kafka {

@@ -25,6 +25,9 @@ pub(super) const REDIRECT_MS: u64 = 500;
 /// Partitions in the fetch sessions of a shard's connections: each takes some hundred bytes.
 pub(super) const SESSION_PARTITIONS_MAX: usize = 200_000;
 
+/// What each of them counts against the broker's memory.
+pub(super) const SESSION_PARTITION_BYTES: usize = 256;
+
 /// The longest timeout of a `Produce` request.
 pub(super) const PRODUCE_MS_MAX: u64 = 10 * 60 * 1000;
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::budget::SharedBudget;
+use caudal_broker_api::budget::{Share, SharedBudget, Sizing};
 use caudal_broker_api::records::{Item, PartitionHandle, ReadAhead, Visibility, Watch, Watcher};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Topic, TopicResult};
@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::fetch;
 use super::fetch_turns::Turns;
-use super::limits::SESSION_PARTITIONS_MAX;
+use super::limits::{SESSION_PARTITION_BYTES, SESSION_PARTITIONS_MAX};
 use super::read_replicas::Redirected;
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topic_lookup;
@@ -26,7 +26,7 @@ use crate::topic_lookup;
 const PARTITIONS: SharedBudget = SharedBudget {
     name: "fetch_session_partitions",
     unit: "partitions in the Kafka fetch sessions of a shard",
-    advice: "at the limit, further consumers fetch without a session, which is slower; add shards or brokers",
+    advice: "at the limit, further consumers fetch without a session, which is slower; add memory, shards or brokers",
 };
 
 /// The session of one connection, if its client has begun one.
@@ -34,6 +34,7 @@ const PARTITIONS: SharedBudget = SharedBudget {
 pub(crate) struct FetchSession {
     /// How many partitions the sessions of the shard's connections have.
     partitions: Arc<AtomicUsize>,
+    partitions_max: usize,
     current: Mutex<Option<Session>>,
     /// What is read for the connection's next fetch, with a session or without.
     pub(super) ahead: ReadAhead,
@@ -43,14 +44,24 @@ pub(crate) struct FetchSession {
 }
 
 impl FetchSession {
+    /// The origin of a shard's sessions: see [`FetchSession::of_next`].
+    pub(super) fn of_shard(sizing: Sizing) -> FetchSession {
+        let affordable = sizing.bytes_per_shard(Share::KAFKA_SESSIONS) / SESSION_PARTITION_BYTES;
+        FetchSession { partitions_max: affordable.min(SESSION_PARTITIONS_MAX), ..FetchSession::default() }
+    }
+
     pub(super) fn report_usage(&self, context: &RequestContext) {
-        let (used, limit) = (Arc::clone(&self.partitions), SESSION_PARTITIONS_MAX as u64);
+        let (used, limit) = (Arc::clone(&self.partitions), self.partitions_max as u64);
         context.report_usage(move || vec![PARTITIONS.usage(used.load(Ordering::Relaxed) as u64, limit)]);
     }
 
     /// The session of the shard's next connection.
     pub(super) fn of_next(&self) -> FetchSession {
-        FetchSession { partitions: Arc::clone(&self.partitions), ..FetchSession::default() }
+        FetchSession {
+            partitions: Arc::clone(&self.partitions),
+            partitions_max: self.partitions_max,
+            ..FetchSession::default()
+        }
     }
 
     /// Takes the session for a request: one request uses it at a time.
@@ -67,10 +78,10 @@ impl FetchSession {
     /// room, in which case the client names all partitions each time.
     pub(super) fn begin(&self, is_by_id: bool, topics: &[Topic], told: &[TopicResult]) -> i32 {
         let named: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
-        if self.partitions.load(Ordering::Relaxed) + named > SESSION_PARTITIONS_MAX {
+        if self.partitions.load(Ordering::Relaxed) + named > self.partitions_max {
             return 0;
         }
-        let mut session = Session::new(is_by_id, Arc::clone(&self.partitions));
+        let mut session = Session::new(is_by_id, Arc::clone(&self.partitions), self.partitions_max);
         session.read(topics);
         for (topic, told) in topics.iter().zip(told) {
             for (wanted, result) in topic.partitions.iter().zip(&told.partitions) {
@@ -110,6 +121,8 @@ pub(super) struct Session {
     watcher: Arc<Watcher>,
     /// How many partitions the sessions of all connections have, and how many of those are counted for this one.
     counted: (Arc<AtomicUsize>, usize),
+    /// The limit for all connections.
+    partitions_max: usize,
 }
 
 /// One partition of a session.
@@ -127,7 +140,7 @@ struct Reading {
 }
 
 impl Session {
-    fn new(is_by_id: bool, partitions: Arc<AtomicUsize>) -> Session {
+    fn new(is_by_id: bool, partitions: Arc<AtomicUsize>, partitions_max: usize) -> Session {
         Session {
             // 0 stands for no session. Ids are random, so that a client on a new connection does not continue another client's
             // session.
@@ -141,6 +154,7 @@ impl Session {
             turns: VecDeque::new(),
             watcher: Watcher::new(),
             counted: (partitions, 0),
+            partitions_max,
         }
     }
 
@@ -217,7 +231,7 @@ impl Session {
         let others = all.fetch_sub(self.counted.1, Ordering::Relaxed) - self.counted.1;
         all.fetch_add(own, Ordering::Relaxed);
         self.counted.1 = own;
-        own <= ITEMS_PER_REQUEST_MAX && others + own <= SESSION_PARTITIONS_MAX
+        own <= ITEMS_PER_REQUEST_MAX && others + own <= self.partitions_max
     }
 
     /// The partitions that may have something new. Their results go to [`Session::news`]. The others are watched.

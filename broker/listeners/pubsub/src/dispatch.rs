@@ -99,7 +99,9 @@ pub(crate) async fn unary(
     message: Bytes,
 ) -> Result<Box<dyn Reply>, Status> {
     // A request counts against its client's memory until it is served: it may have arrived in far fewer bytes.
-    context.slot().map_or(Ok(()), |slot| slot.holds(message.len())).map_err(crate::status::failed)?;
+    if let Some(slot) = context.slot() {
+        slot.serves(0).and_then(|()| slot.holds(message.len())).map_err(crate::status::failed)?;
+    }
     macro_rules! call {
         ($handler:path $(, $argument:expr)?) => {
             Box::new(Box::pin($handler(context, decode(message)? $(, $argument)?)).await?) as Box<dyn Reply>

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::budget::Sizing;
 use caudal_broker_api::listener::{Accepted, Connection, Serving, Task};
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
@@ -48,6 +49,7 @@ pub fn serve(
                 Arc::clone(&handler),
                 client,
                 connection,
+                context.sizing(),
                 all.subscribe(),
             )));
         }
@@ -61,6 +63,7 @@ async fn serve_connection(
     handler: Arc<dyn Handler>,
     client: Arc<ClientConnection>,
     connection: Connection,
+    sizing: Sizing,
     mut shutdown: watch::Receiver<()>,
 ) {
     let service = service_fn(move |request| -> Task<Result<_, Infallible>> {
@@ -76,8 +79,8 @@ async fn serve_connection(
     builder
         .http2()
         .timer(TokioTimer::new())
-        .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
-        .max_frame_size(limits::FRAME_BYTES_MAX)
+        .initial_connection_window_size(sizing.window_bytes(limits::CONNECTION_WINDOW_BYTES))
+        .max_frame_size(sizing.window_bytes(limits::FRAME_BYTES_MAX))
         .max_header_list_size(limits::HEADERS_BYTES_MAX)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
         .keep_alive_interval(limits::PING_TIME)

@@ -8,6 +8,7 @@ use caudal_proto::peer::Class;
 
 use super::{Relaxed, Sums, Writer, f, labelled};
 use crate::monitor::RunningBroker;
+use caudal_broker_api::budget::Sizes;
 use caudal_broker_api::limits;
 
 pub(super) fn write(
@@ -22,26 +23,29 @@ pub(super) fn write(
         limit.insert(name, max as f64 * times as f64);
     };
     let shards = meters.shards.len();
+    let sizing = broker.views.sizing;
     let uncommitted: u64 = stats.iter().map(|shard| shard.uncommitted_bytes).sum();
-    budget("uncommitted", uncommitted as usize, limits::SHARD_UNCOMMITTED_BYTES_MAX as usize, shards);
+    budget("uncommitted", uncommitted as usize, sizing.shard_memory().uncommitted_bytes as usize, shards);
     let partial = meters.shards.iter().map(|shard| shard.partial_bytes.load(Relaxed)).sum();
-    budget("incomplete_requests", partial, limits::INCOMPLETE_BYTES_MAX, shards);
+    let sizes = Sizes::new(sizing);
+    budget("incomplete_requests", partial, sizes.requests.broker.min(shards * sizes.incomplete_per_shard), 1);
     let outstanding = meters.shards.iter().map(|shard| shard.stalls.unread.bytes()).sum();
     let connections = meters.shards.iter().map(|shard| shard.connections.load(Relaxed)).sum();
     budget("responses", outstanding, limits::RESPONSE_BYTES_MAX, connections);
     let backlogs: Vec<_> = broker.mailboxes.iter().map(|mailbox| mailbox.backlog()).collect();
     let lying = backlogs.iter().map(|backlog| backlog.bytes).sum();
-    budget("peer_backlog", lying, limits::PEER_BACKLOG_BYTES_MAX, shards);
+    budget("peer_backlog", lying, sizing.peer_backlog_bytes(), shards);
     let lying = backlogs.iter().map(|backlog| backlog.control_bytes).sum();
-    budget("peer_control_backlog", lying, limits::PEER_CONTROL_BACKLOG_BYTES_MAX, shards);
+    budget("peer_control_backlog", lying, sizing.peer_control_backlog_bytes(), shards);
     let queues = broker.transport.queues();
     let (mut control, mut bulk) = ((0, 0), (0, 0));
     for (class, reading) in queues.iter().flat_map(|peer| &peer.classes) {
         let sum = if matches!(class, Class::Appends | Class::Bulk) { &mut bulk } else { &mut control };
         *sum = (sum.0 + reading.bytes, sum.1 + reading.links);
     }
-    budget("peer_queues", bulk.0, limits::PEER_QUEUE_BYTES_MAX, bulk.1);
+    budget("peer_queues", bulk.0, sizing.peer_queue_bytes(), bulk.1);
     budget("peer_control_queues", control.0, limits::PEER_CONTROL_QUEUE_BYTES_MAX, control.1);
+    writer.one(&f::MEMORY_SETTING, sizing.memory_bytes as f64)?;
     labelled(writer, &f::MEMORY, "budget", &used)?;
     labelled(writer, &f::MEMORY_LIMIT, "budget", &limit)?;
     let calls: usize = broker.handle.waiting().sum();

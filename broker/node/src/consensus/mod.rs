@@ -39,6 +39,7 @@ pub(crate) use catch_up::CatchUpWindows;
 pub use group::{Candidacy, Change, Follower, Role};
 pub use guard::Guard;
 pub use proven::proven_changes;
+pub(crate) use recent::RecentBudget;
 pub use replica::{LogRestart, Proposal, Ready, Replica};
 pub use store::RaftStart;
 pub use wire::{voters_from_peer, voters_to_peer};

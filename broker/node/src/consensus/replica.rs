@@ -187,6 +187,12 @@ impl Replica {
             || (self.is_term_kept() && self.unpersisted_bytes <= PARTITION_UNCOMMITTED_BYTES_MAX)
     }
 
+    /// Counts the entries that it keeps for its followers against the budget of its shard.
+    pub(crate) fn with_recent_budget(mut self, budget: &std::sync::Arc<super::RecentBudget>) -> Replica {
+        self.raw.mut_store().set_recent(super::recent::Recent::within(budget));
+        self
+    }
+
     /// Whether a sync was asked for, and is not done.
     pub fn waits_for_disk(&self) -> bool {
         self.unpersisted.front().is_some_and(|ready| !self.pace.delays(ready.number))

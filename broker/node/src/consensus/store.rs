@@ -169,6 +169,10 @@ impl Store {
         self.entry_ends.truncate(from);
     }
 
+    pub(super) fn set_recent(&mut self, recent: Recent) {
+        self.recent = recent;
+    }
+
     /// Frees the batches up to `written`, which can be read from the log. Applying a batch does not need it.
     pub(super) fn release_batches(&mut self, written: Index) {
         self.tail.retain(|entry| entry.kind != Kind::Batch || entry.index > written);

@@ -12,7 +12,7 @@ use super::waiters::{AppendedBatch, Awaited};
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
 use crate::event::{Acks, Batch, DiskSpace, Now, Ticket};
-use crate::limits::{DEFERRED_WRITE_BYTES_MAX, PARTITION_UNCOMMITTED_BYTES_MAX};
+use crate::limits::DEFERRED_WRITE_BYTES_MAX;
 use crate::placement::ReplicaPlacement;
 use crate::reply::{Receipt, Reply};
 use crate::shard_state::ShardState;
@@ -160,10 +160,10 @@ impl Partition {
                 epoch: live.replica.term().0 as i32,
             });
         }
-        if shard.is_over_budget(bytes, live.uncommitted.bytes()) {
+        if shard.memory.exceeds_shard(bytes, live.uncommitted.bytes(), shard.uncommitted_bytes) {
             return Err(Refusal::Throttled { limit: "the shard's budget for uncommitted bytes" });
         }
-        if live.uncommitted.bytes() + bytes > PARTITION_UNCOMMITTED_BYTES_MAX {
+        if shard.memory.exceeds_partition(bytes, live.uncommitted.bytes()) {
             return Err(Refusal::Throttled { limit: "the partition's budget for uncommitted bytes" });
         }
         live.full_disks.check(&live.replica, &self.placement, bytes)

@@ -10,7 +10,6 @@ use super::waiters::Awaited;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{CatchUpRead, Ready};
 use crate::event::{Now, Output, Ticket};
-use crate::limits::{EARLY_ANSWER_BYTES_MAX, SHARD_PACED_BYTES_MAX};
 use crate::placement::ReplicaPlacement;
 use crate::replicated::Replicated;
 use crate::reply::Reply;
@@ -44,7 +43,7 @@ impl Partition {
         if self.config.is_paced() {
             live.replica.guard();
         }
-        let has_time = !shard.stopping && shard.uncommitted_bytes <= SHARD_PACED_BYTES_MAX;
+        let has_time = !shard.stopping && shard.uncommitted_bytes <= shard.memory.paced_bytes();
         let is_awaited = !live.waiters.nobody_waits_for_commit() || live.participation.waits_for_commit();
         live.replica.set_paced(self.config.is_paced() && has_time && !is_awaited);
         if shard.follower_fetching && !id.topic.holds_state() {
@@ -250,7 +249,7 @@ impl OpenReplica {
     /// `written`, or the commit index if that is higher or too far behind.
     fn unless_far_ahead(&self, written: Index) -> Index {
         let commit = self.replica.commit();
-        let disk_keeps_up = self.uncommitted.bytes() <= EARLY_ANSWER_BYTES_MAX
+        let disk_keeps_up = self.uncommitted.bytes() <= self.early_response_bytes
             && (!self.replica.is_guarded() || self.replica.is_within_gap(written));
         if disk_keeps_up { written.max(commit) } else { commit }
     }

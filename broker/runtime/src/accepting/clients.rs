@@ -51,9 +51,9 @@ impl Clients {
             if !std::mem::replace(&mut own.told, true) {
                 tracing::warn!(
                     %client,
-                    "closing a connection: its client already has {} connections to this shard, half of the \
+                    "closing a connection: its client already has {} connections to this listener, half of the \
                      limit. Clients behind one proxy or NAT count as one; a higher ulimit -n (LimitNOFILE) \
-                     may allow more",
+                     or memory_bytes may allow more",
                     own.open
                 );
             }

@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 use caudal_proto::scram::Mechanism;
 
 use crate::limits::{
-    ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MOVE_BYTES_PER_SECOND_MIN,
-    OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
-    TRANSACTIONAL_ID_BUDGET_BYTES,
+    ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MEMORY_BYTES,
+    MOVE_BYTES_PER_SECOND_MIN, OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX,
+    STALL_TIMEOUT_MS, TRANSACTIONAL_ID_BUDGET_BYTES,
 };
 
 use super::error::unknown;
+use super::memory::MEMORY;
 use super::values::{boolean, host, host_and_port, label, listen, not_blank, one_of, path, seed, size_in};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, UserRules, console, parse_duration,
@@ -393,7 +394,7 @@ const KEYS: &[Key] = &[
         default: Some("0"),
         example: "",
         doc: "The number of shards: threads that each own a set of partitions and connections. 0 means one \
-              per core. You can change it at any restart.",
+              per core, but at most one per 32 MiB of memory_bytes. You can change it at any restart.",
         set: |config, text| match text.parse() {
             Ok(shards) if shards <= SHARDS_MAX => {
                 config.shards = shards;
@@ -401,6 +402,16 @@ const KEYS: &[Key] = &[
             }
             _ => Err(format!("expected an integer from 0 to {SHARDS_MAX}")),
         },
+    },
+    Key {
+        name: MEMORY,
+        kind: Kind::Size,
+        default: None,
+        example: "4294967296",
+        doc: "The memory that the broker divides among its buffers and caches, at least 256 MiB. When they are \
+              full, clients wait or retry. The default is half of the cgroup's limit or of the machine's RAM, \
+              which leaves the rest to the page cache.",
+        set: |config, text| size_in(text, MEMORY_BYTES).map(|bytes| config.memory_bytes = Some(bytes)),
     },
     Key {
         name: "poll_us",

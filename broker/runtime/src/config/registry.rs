@@ -50,7 +50,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Size,
         default: Some("67108864"),
         example: "",
-        doc: "The memory for compiled schemas. Validation is slow if the schemas in use do not fit.",
+        doc: "The memory for compiled schemas. Validation is slow if the schemas in use do not fit. Unless it is \
+              set, it is at most 1/64 of memory_bytes.",
         set: |config, text| size_in(text, SIZES).map(|bytes| config.registry.cache_bytes = bytes as usize),
     },
 ];

@@ -66,7 +66,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Size,
         default: Some("268435456"),
         example: "",
-        doc: "The memory for records that were downloaded from remote storage.",
+        doc: "The memory for records that were downloaded from remote storage. Unless it is set, it is at most \
+              a sixteenth of memory_bytes.",
         set: |config, text| size_in(text, REMOTE_CACHE_BYTES).map(|bytes| config.remote.cache_bytes = bytes),
     },
     Key {

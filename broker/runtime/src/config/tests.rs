@@ -105,6 +105,7 @@ fn sections_dotted_keys_and_quoted_keys_mean_the_same() {
 /// A file that sets all keys.
 const ALL_KEYS: &str = r#"
 shards = 2
+memory_bytes = "8GiB"
 poll_us = 7
 stall_timeout_ms = 5000
 kinesis.listen = "127.0.0.1:5"
@@ -205,6 +206,7 @@ fn every_key_reaches_its_place() {
         node_name: Some("n".into()),
         node_rack: Some("r".into()),
         shards: 2,
+        memory_bytes: Some(8 << 30),
         poll_us: 7,
         stall_timeout_ms: 5000,
         allow_insecure: true,

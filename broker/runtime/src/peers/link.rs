@@ -141,6 +141,7 @@ impl Gauge {
 #[derive(Debug)]
 pub(super) struct Link {
     class: Class,
+    bytes_max: usize,
     queue: mpsc::Sender<(Envelope, usize)>,
     gauge: Arc<Gauge>,
     _open: oneshot::Sender<()>,
@@ -153,6 +154,7 @@ impl Link {
         let (open, closed) = oneshot::channel();
         let gauge = Arc::new(Gauge::default());
         let class = route.class;
+        let bytes_max = queue_bytes_max(class, &transport);
         transport.queues.register(route.to, class, &gauge);
         let task = LinkTask {
             route,
@@ -163,7 +165,7 @@ impl Link {
             buffer: BytesMut::new(),
         };
         tokio::spawn(task.run(closed));
-        Link { class, queue, gauge, _open: open }
+        Link { class, bytes_max, queue, gauge, _open: open }
     }
 
     /// Queues an envelope of `bytes`.
@@ -172,7 +174,8 @@ impl Link {
     /// The envelope itself, if there is no connection or the queue is full.
     pub(super) fn push(&self, envelope: Envelope, bytes: usize) -> Result<(), Envelope> {
         let waiting = self.gauge.bytes.load(Ordering::Relaxed);
-        let full = waiting > 0 && waiting + bytes > queue_bytes_max(self.class);
+        // A batch may be larger than a small queue, which is never empty under load.
+        let full = waiting + bytes.min(self.bytes_max / 2) > self.bytes_max;
         if !self.gauge.connected.load(Ordering::Relaxed) || full || bytes > frame_bytes_max(self.class) {
             return Err(envelope);
         }
@@ -185,10 +188,10 @@ impl Link {
     }
 }
 
-fn queue_bytes_max(class: Class) -> usize {
+fn queue_bytes_max(class: Class, transport: &Transport) -> usize {
     match class {
         Class::Unspecified | Class::Control | Class::Answers => limits::PEER_CONTROL_QUEUE_BYTES_MAX,
-        Class::Appends | Class::Bulk => limits::PEER_QUEUE_BYTES_MAX,
+        Class::Appends | Class::Bulk => transport.queue_bytes,
     }
 }
 

@@ -1,13 +1,13 @@
-//! Counts the unread responses of a client. If slow connections have filled its budget, the others receive smaller responses
-//! from a reserve (ADR 61).
+//! Counts the unread responses of a client. If slow connections have filled its budget or the broker's, the others receive
+//! smaller responses from a reserve (ADR 61).
 
 use std::future::poll_fn;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 use std::task::{Poll, Waker};
 
-use super::{RequestSlot, has_room};
-use crate::limits::{RESPONSE_RESERVE_BYTES_PER_CLIENT, RESPONSE_RESERVE_BYTES_PER_CONNECTION};
+use super::{RequestSlot, have_room};
+use crate::limits::{ORDINARY_REQUEST_BYTES, RESPONSE_RESERVE_BYTES_PER_CONNECTION};
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Pool {
@@ -38,26 +38,38 @@ impl RequestSlot {
     pub async fn builds(&self, bytes: usize) {
         // The waiting request's own earlier response must not block others.
         self.built(0);
-        poll_fn(|cx| if self.admit(cx.waker()) { Poll::Ready(()) } else { Poll::Pending }).await;
+        poll_fn(|cx| if self.admit_size(bytes, cx.waker()) { Poll::Ready(()) } else { Poll::Pending }).await;
         self.built(bytes);
     }
 
     /// As [`RequestSlot::builds`], for a large response that cannot be reduced.
     pub async fn builds_without_reserve(&self, bytes: usize) {
         self.built(0);
-        has_room(&self.share.answers).await;
+        have_room([&self.share.answers, &self.slots.responses]).await;
         self.charges.lock().pool = Pool::Budget;
         self.built(bytes);
     }
 
     /// Whether the next response may be built. If not, the waker is woken when that may have changed.
     pub fn admit(&self, waker: &Waker) -> bool {
+        self.admit_size(0, waker)
+    }
+
+    /// The same for a response of which `bytes` are known.
+    fn admit_size(&self, bytes: usize, waker: &Waker) -> bool {
         // The waker is registered only for a wait: the list is not emptied while the budget stays full.
-        let mut pool = self.available_pool();
+        let mut pool = self.available_pool(bytes);
         if pool.is_none() {
-            // The reserve is checked again, because a release before the registration has woken nothing.
-            pool =
-                if self.share.answers.has_room(waker) { Some(Pool::Budget) } else { self.available_pool() };
+            pool = if self.share.answers.has_room(waker) && self.slots.responses.has_room(waker) {
+                Some(Pool::Budget)
+            } else {
+                if !self.fits_broker_reserve(bytes.min(ORDINARY_REQUEST_BYTES)) {
+                    // Other clients free that reserve, and do not know this client's list.
+                    self.slots.responses.register(waker);
+                }
+                // The reserve is checked again, because a release before the registration has woken nothing.
+                self.available_pool(bytes)
+            };
         }
         let Some(pool) = pool else { return false };
         self.charges.lock().pool = pool;
@@ -66,7 +78,7 @@ impl RequestSlot {
 
     /// Whether a response would have to use the reserve now.
     pub fn is_budget_full(&self) -> bool {
-        self.share.answers.is_full()
+        self.share.answers.is_full() || self.slots.responses.is_full()
     }
 
     /// Whether the latest response was admitted by the reserve.
@@ -97,18 +109,24 @@ impl RequestSlot {
         self.replace(&mut self.charges.lock().sending, Charge::default());
     }
 
-    fn available_pool(&self) -> Option<Pool> {
+    fn available_pool(&self, bytes: usize) -> Option<Pool> {
         if !self.is_budget_full() {
             return Some(Pool::Budget);
         }
-        self.reserves().iter().all(|(used, max)| used.load(SeqCst) < *max).then_some(Pool::Reserve)
+        let has_own_reserve = self.reserves().iter().all(|(used, max)| used.load(SeqCst) < *max);
+        (has_own_reserve && self.fits_broker_reserve(bytes)).then_some(Pool::Reserve)
+    }
+
+    fn fits_broker_reserve(&self, bytes: usize) -> bool {
+        let clients = &self.slots.clients;
+        clients.reserved_responses.load(SeqCst) + bytes < clients.sizes.response_reserve.broker
     }
 
     /// The usage and the limit of the reserve, for the connection and for its client.
     fn reserves(&self) -> [(&AtomicUsize, usize); 2] {
         [
             (&self.origin.reserved_responses, RESPONSE_RESERVE_BYTES_PER_CONNECTION),
-            (&self.share.memory.reserved_responses, RESPONSE_RESERVE_BYTES_PER_CLIENT),
+            (&self.share.memory.reserved_responses, self.slots.clients.sizes.response_reserve.client),
         ]
     }
 
@@ -118,13 +136,33 @@ impl RequestSlot {
         let bytes_in = |pool| [old, new].map(|charge| if charge.pool == pool { charge.bytes } else { 0 });
         let [from, to] = bytes_in(Pool::Budget);
         self.share.answers.change(from, to);
+        self.slots.responses.change(from, to);
         let [from, to] = bytes_in(Pool::Reserve);
+        let mut has_freed = self.charge_broker_reserve(from, to);
         for (used, max) in self.reserves() {
             if to > from {
                 used.fetch_add(to - from, SeqCst);
             } else if to < from && used.fetch_sub(from - to, SeqCst) >= max {
-                self.share.answers.wake_all();
+                has_freed = true;
             }
+        }
+        if has_freed {
+            self.share.answers.wake_all();
+            self.slots.responses.wake_all();
+        }
+    }
+
+    /// Returns whether a response that waits may fit now.
+    fn charge_broker_reserve(&self, from: usize, to: usize) -> bool {
+        // Only a single large batch exceeds this size unannounced. It is in the page cache, and must not stop all other clients.
+        let [from, to] = [from, to].map(|bytes| bytes.min(RESPONSE_RESERVE_BYTES_PER_CONNECTION));
+        let clients = &self.slots.clients;
+        if to > from {
+            clients.reserved_responses.fetch_add(to - from, SeqCst);
+        }
+        to < from && {
+            let before = clients.reserved_responses.fetch_sub(from - to, SeqCst);
+            before + ORDINARY_REQUEST_BYTES >= clients.sizes.response_reserve.broker
         }
     }
 }
@@ -134,9 +172,11 @@ mod tests {
     use std::sync::Arc;
     use std::task::Wake;
 
-    use super::super::tests::{origin, slots};
+    use super::super::tests::{origin, slots, small_shards};
     use super::*;
-    use crate::limits::{REDUCED_FETCH_BYTES, RESPONSE_BYTES_PER_CLIENT_MAX};
+    use crate::limits::{
+        REDUCED_FETCH_BYTES, RESPONSE_BYTES_PER_CLIENT_MAX, RESPONSE_RESERVE_BYTES_PER_CLIENT,
+    };
 
     #[derive(Default)]
     struct Wakes(AtomicUsize);
@@ -145,6 +185,29 @@ mod tests {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, SeqCst);
         }
+    }
+
+    #[test]
+    fn the_responses_of_all_clients_share_one_budget_and_one_reserve() {
+        let shards = small_shards();
+        let wakes = Arc::new(Wakes::default());
+        let waker = Waker::from(Arc::clone(&wakes));
+        let mut held = Vec::new();
+        for host in 0..100 {
+            let slot = shards[usize::from(host % 2)].take(&origin(host)).unwrap();
+            if slot.admit(Waker::noop()) {
+                slot.handed_out(1 << 20);
+                held.push(slot);
+            }
+        }
+        assert_eq!((held.len(), held.iter().filter(|slot| slot.uses_reserve()).count()), (32, 16));
+        let next = shards[0].take(&origin(200)).unwrap();
+        assert!(!next.admit(&waker));
+        held.pop();
+        assert!(wakes.0.load(SeqCst) > 0 && next.admit(&waker));
+        assert!(!next.admit_size(8 << 20, &waker), "a large response waits for the budget");
+        held.clear();
+        assert!(next.admit_size(64 << 20, &waker));
     }
 
     #[test]

@@ -60,7 +60,7 @@ async fn outcomes_in_any_order_reach_their_own_batches() {
 #[tokio::test]
 async fn a_connection_waits_where_all_producers_have_sent_much_ahead() {
     let (context, partition, _calls) = broker();
-    let mut others = SentAhead::new(Arc::clone(&context.meter));
+    let mut others = SentAhead::new(Arc::clone(&context.slots));
     others.add(STREAMED_BYTES_MAX);
     let mut appender = Appender::new(&context);
     assert!(appender.has_room(), "it has sent nothing");

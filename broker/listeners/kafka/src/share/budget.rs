@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::budget::SharedBudget;
+use caudal_broker_api::budget::{Share, SharedBudget, Sizing};
 use parking_lot::Mutex;
 
 use crate::limits::{SHARE_BYTES_MAX, SHARE_BYTES_PER_CLIENT_MAX};
@@ -19,10 +19,16 @@ const BYTES: SharedBudget = SharedBudget {
 #[derive(Clone, Default)]
 pub(super) struct Budget(Arc<Mutex<Used>>);
 
-#[derive(Default)]
 struct Used {
+    max: usize,
     total: usize,
     by_client: BTreeMap<IpAddr, usize>,
+}
+
+impl Default for Used {
+    fn default() -> Used {
+        Used { max: SHARE_BYTES_MAX, total: 0, by_client: BTreeMap::new() }
+    }
 }
 
 /// Bytes that count until it is dropped.
@@ -33,9 +39,17 @@ pub(super) struct Reservation {
 }
 
 impl Budget {
+    /// Reduces the budget to its share of the broker's memory.
+    pub(super) fn fit(&self, sizing: Sizing) {
+        self.0.lock().max = sizing.bytes(Share::SHARE_CONSUMERS).min(SHARE_BYTES_MAX);
+    }
+
     pub(super) fn report_usage(&self, context: &RequestContext) {
         let used = Arc::clone(&self.0);
-        context.report_usage(move || vec![BYTES.usage(used.lock().total as u64, SHARE_BYTES_MAX as u64)]);
+        context.report_usage(move || {
+            let used = used.lock();
+            vec![BYTES.usage(used.total as u64, used.max as u64)]
+        });
     }
 
     /// An empty reservation.
@@ -53,7 +67,7 @@ impl Reservation {
         let mut used = self.budget.0.lock();
         let total = used.total - self.bytes + bytes;
         let own = used.by_client.get(&self.client).unwrap_or(&0) - self.bytes + bytes;
-        if total > SHARE_BYTES_MAX || own > SHARE_BYTES_PER_CLIENT_MAX {
+        if total > used.max || own > SHARE_BYTES_PER_CLIENT_MAX.min(used.max / 2) {
             return false;
         }
         match own {

@@ -32,7 +32,9 @@ pub(crate) struct ShareGroups {
 }
 
 impl ShareGroups {
-    pub(crate) fn report_usage(&self, context: &RequestContext) {
+    /// To be called before the first request.
+    pub(crate) fn start(&self, context: &RequestContext) {
+        self.budget.fit(context.sizing());
         self.budget.report_usage(context);
     }
 }

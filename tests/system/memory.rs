@@ -1,0 +1,170 @@
+//! A broker stays below `memory_bytes` whatever its clients do, and the smallest value still takes the largest batch.
+
+mod loads;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use caudal_harness::suite::size;
+use caudal_harness::{Broker, Fixture, wait};
+use caudal_kafka::ErrorCode;
+use caudal_proto::batch::Codec;
+use caudal_proto::v1::{FetchFormat, OffsetAnchor};
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::batch;
+use caudal_tests::beside::own_memory;
+use caudal_tests::compaction::EAGER;
+use caudal_tests::hostile::call;
+use caudal_tests::http::scrape;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::{kinesis, pubsub};
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use self::loads::{LARGEST_VALUE_BYTES, Load, PARTITIONS};
+
+const LARGE_BATCHES: (&str, &str) = ("max.message.bytes", "16777216");
+
+async fn stage(memory_mib: u64, shards: u32) -> Stage {
+    let fixture = Fixture::new().listener("kafka").listener("kinesis").listener("registry");
+    let fixture =
+        fixture.setting(format!("memory_bytes={memory_mib}MiB")).setting(format!("shards={shards}"));
+    // The topics of all protocols stay small on disk.
+    let settings = ["stall_timeout_ms=3000", "topic.retention.bytes=32MiB", "topic.segment.bytes=32MiB"];
+    let stage = Stage::of(fixture.settings(&settings)).await;
+    stage.api.create("plain", PARTITIONS, &[LARGE_BATCHES]).await;
+    stage.api.create("compacted", PARTITIONS, &[("cleanup.policy", "compact")]).await;
+    stage.api.create("large", 1, &[]).await;
+    stage.api.send_batch("large", 0, batch(&[&vec![7; 15 << 20]], Codec::Zstd)).await.unwrap();
+    kinesis::Client::to(&stage).ok("CreateStream", json!({"ShardCount": 1})).await;
+    pubsub::Client::to(&stage).create_topic("projects/shop/topics/published").await.unwrap();
+    stage
+}
+
+/// Runs the loads until each has begun a request, and for some seconds more. Returns the broker's peak anonymous memory in MiB.
+async fn peak_under(broker: &Broker, loads: &[Load], divisor: u8, seconds: u64) -> u64 {
+    let is_over = Arc::new(AtomicBool::new(false));
+    let (process, sampler_is_over) = (broker.pid(), Arc::clone(&is_over));
+    let sampler = std::thread::spawn(move || {
+        let mut peak = 0;
+        // The memory is 0 once the process is gone.
+        while let (false, bytes @ 1..) = (sampler_is_over.load(Ordering::Relaxed), own_memory(process)) {
+            peak = peak.max(bytes);
+            wait::pause(Duration::from_millis(2));
+        }
+        peak
+    });
+    let mut clients = JoinSet::new();
+    for load in loads {
+        load.requests.store(0, Ordering::Relaxed);
+        load.start(broker, divisor, &mut clients);
+    }
+    for load in loads {
+        wait::until(load.name, || wait::that(load.requests.load(Ordering::Relaxed), |sent| *sent > 0));
+    }
+    wait::pause_async(Duration::from_secs(seconds)).await;
+    assert!(clients.try_join_next().is_none(), "a client has panicked");
+    clients.shutdown().await;
+    is_over.store(true, Ordering::Relaxed);
+    sampler.join().unwrap() >> 20
+}
+
+/// The loads have about 600 connections, of which one in `divisor` is opened: the buffers of busy HTTP connections count only in
+/// part against the setting. `CAUDAL_GREEDY_DIVISOR` overrides it.
+async fn stays_below(memory_mib: u64, shards: u32, divisor: u8) {
+    let divisor = std::env::var("CAUDAL_GREEDY_DIVISOR").map_or(divisor, |text| text.parse().unwrap());
+    let stage = stage(memory_mib, shards).await;
+    let loads = loads::all(&stage);
+    // Together the loads delay each other, so the full form also runs each alone.
+    for load in loads.chunks(1).take(size(0, loads.len())) {
+        let peak = peak_under(&stage, load, divisor, 4).await;
+        eprintln!("{shards} shards, {memory_mib} MiB, {}: {peak} MiB", load[0].name);
+        assert!(peak < memory_mib, "{}: {peak} MiB", load[0].name);
+    }
+    let peak = peak_under(&stage, &loads, divisor, size(6, 30)).await;
+    eprintln!("{shards} shards, {memory_mib} MiB, all loads: {peak} MiB");
+    assert!(peak < memory_mib, "{peak} MiB");
+
+    wait::until("the budgets are free again", || {
+        let metrics = scrape(&stage);
+        let used = |name| metrics[&format!("caudal_budget_used{{budget=\"broker_{name}_bytes\"}}")];
+        wait::equal(["request", "write", "response", "window"].map(used), [0.0; 4])
+    });
+    let mut records = 0;
+    for partition in 0..PARTITIONS {
+        records += stage.api.offset("plain", partition, OffsetAnchor::End).await;
+    }
+    assert!(records > 0, "overload must not stop all writes");
+    stage.api.send_values("large", 0, &["after"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn greedy_clients_stay_below_the_least_memory() {
+    stays_below(256, 2, 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn greedy_clients_stay_below_the_memory_of_32_shards() {
+    stays_below(1024, 32, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_largest_batch_is_replicated_with_the_least_memory_and_many_shards() {
+    let fixture = Fixture::new().listener("kafka").settings(&["memory_bytes=256MiB", "shards=8"]);
+    let cluster = fixture.topic("t -r 3 -c max.message.bytes=16777216").cluster(3);
+    let leader = &cluster.brokers[cluster.leader("t", 0)];
+    let api = Api::connect(leader).await;
+    let largest = batch(&[&vec![7; LARGEST_VALUE_BYTES]], Codec::None);
+    api.send_batch("t", 0, largest.clone()).await.unwrap();
+    let written = Client::connect(leader).await.produce("t", 0, largest).await;
+    assert_eq!((written.error_code, written.base_offset), (ErrorCode::NONE, 1));
+    api.send_batch("t", 0, batch(&[&vec![7; 60 << 20]], Codec::Zstd)).await.unwrap();
+    for (offset, bytes) in [(1, LARGEST_VALUE_BYTES), (2, 60 << 20)] {
+        let fetched = api.fetch_now("t", 0, offset, FetchFormat::Records).await;
+        let record = fetched.records[0].record.as_ref().unwrap();
+        assert_eq!(record.value.as_ref().unwrap().len(), bytes);
+    }
+    cluster.wait_until_healthy();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_can_never_fit_names_the_setting() {
+    let stage = Stage::with(&["memory_bytes=256MiB"]).await;
+    // One unknown field of 40 MiB.
+    let message = [&[0x7a, 0x80, 0x80, 0x80, 0x14][..], &vec![0; 40 << 20]].concat();
+    let status = call(&stage, "/caudal.v1.ProduceService/Produce", message).await;
+    assert_eq!(status.code(), tonic::Code::InvalidArgument, "{status}");
+    assert!(status.message().contains("memory_bytes"), "{status}");
+}
+
+#[test]
+fn the_pools_follow_the_shards_and_the_log_reports_them() {
+    let broker = Fixture::new().settings(&["memory_bytes=32GiB", "shards=16"]).broker();
+    let count = |prefix: &str| {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", broker.pid())).unwrap().flatten();
+        let names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
+        names.filter(|name| name.starts_with(prefix)).count()
+    };
+    wait::until("all threads have their names", || {
+        wait::equal((count("reader-"), count("cleaner")), (32, 4))
+    });
+    assert_eq!(scrape(&broker)["caudal_memory_setting_bytes"], (32_u64 << 30) as f64);
+    let log = broker.log();
+    let line = log.lines().find(|line| line.contains("resources")).expect("the startup line");
+    let derived = "budget_mib=32768 shards=16 readers=32 decompressions=16 uploads=16 cleaners=4";
+    for text in ["cores=", "memory_mib=", "open_files=", derived] {
+        assert!(line.contains(text), "{line}");
+    }
+}
+
+#[test]
+fn several_cleaners_serve_the_partitions_of_all_shards() {
+    let flags: String = EAGER.iter().map(|(key, value)| format!(" -c {key}={value}")).collect();
+    let fixture = Fixture::new().settings(&["memory_bytes=32GiB", "shards=12"]);
+    let broker = fixture.topic(format!("users -p 24{flags}")).broker();
+    let lines: String = (0..2000).map(|number| format!("key-{} {number}\n", number % 1000)).collect();
+    broker.input(lines.as_str()).ok(["produce", "users", "-f", r"%k %v\n"]);
+    let records = || broker.ok("consume users -e").lines().count();
+    wait::until("only the newest record of each key remains", || wait::equal(records(), 1000));
+}
