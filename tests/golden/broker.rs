@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use caudal_broker::ids::{PartitionId, ShardId};
+use caudal_broker::limits::JOURNAL_BLOCK_BYTES_MAX;
 use caudal_broker::log::{
-    Disk, Fatal, Fs, Left, Log, LogConfig, MemoryFolder, MetaLog, Reader, RemovalError, Removals, Round,
-    RoundDone, WrittenEnds,
+    Committed, Disk, Fatal, Fs, Job, Left, Log, LogConfig, MemoryFolder, MetaLog, Reader, RemovalError,
+    Removals, Round, WrittenEnds,
 };
 use caudal_broker::node::{Effect, Identity, Input, Now, Options, Published, ShardMessage, shard_of};
 use caudal_broker::runtime::shard::{Shard, ShardEffect, ShardInput, ShardOptions};
@@ -154,17 +155,35 @@ impl Broker {
     }
 
     /// The disk runs all rounds that wait, together.
-    pub(crate) fn run_disk(&mut self) -> Result<Vec<(usize, RoundDone)>, Fatal> {
+    pub(crate) fn run_disk(&mut self) -> Result<Vec<(usize, Committed)>, Fatal> {
         let (shards, rounds): (Vec<usize>, Vec<Round>) = self.rounds.drain(..).unzip();
         if rounds.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(shards.into_iter().zip(self.disk.run(rounds)?).collect())
+        Ok(shards.into_iter().zip(self.disk.commit(rounds, JOURNAL_BLOCK_BYTES_MAX)?).collect())
     }
 
     /// A shard hears that its round is done.
-    pub(crate) fn round_done(&mut self, now: Now, number: usize, done: RoundDone) -> Result<(), Fatal> {
+    pub(crate) fn round_done(&mut self, now: Now, number: usize, done: Committed) -> Result<(), Fatal> {
         self.shards[number].round_done(now, done)
+    }
+
+    /// Runs the direct syncs of a shard, and tells it.
+    pub(crate) fn run_direct_syncs(&mut self, now: Now, number: usize) -> Result<(), Fatal> {
+        for sync in self.shards[number].take_direct_syncs() {
+            self.shards[number].direct_sync_done(now, sync.run()?)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn take_jobs(&mut self, number: usize) -> Vec<Job> {
+        self.shards[number].take_jobs().unwrap_or_default()
+    }
+
+    /// Runs these jobs of a shard, and tells it.
+    pub(crate) fn run_jobs(&mut self, now: Now, number: usize, jobs: Vec<Job>) -> Result<(), Fatal> {
+        let results = self.disk.job_runner().run(jobs)?;
+        self.shards[number].jobs_done(now, &results)
     }
 
     /// The room of everything that was removed goes back.

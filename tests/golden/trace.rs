@@ -60,7 +60,6 @@ pub(crate) fn round(names: &Names, round: &Round) -> Vec<String> {
         lines.push(format!("  meta {} {}{synced}", names.partition(change.partition), field(&change.what)));
     }
     lines.extend(round.sync.iter().map(|sync| format!("  sync {}", names.partition(sync.partition))));
-    lines.extend(round.jobs.iter().map(|of| format!("  {}", job(names, of))));
     lines
 }
 
@@ -259,7 +258,7 @@ fn field(what: &MetaField) -> String {
     }
 }
 
-fn job(names: &Names, job: &Job) -> String {
+pub(crate) fn job(names: &Names, job: &Job) -> String {
     match job {
         Job::Create { partition, .. } => format!("make log {}", names.partition(*partition)),
         Job::Prepare { partition, sequence, bytes, .. } => {

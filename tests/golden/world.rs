@@ -186,10 +186,39 @@ impl World {
                 self.ends(&fatal);
             }
         }
+        for number in 0..SHARDS as usize {
+            self.run_direct_syncs(number);
+            self.run_jobs(number);
+        }
         let freed = self.broker.as_mut().map_or(Ok(()), Broker::free);
         let lines = self.operations();
         self.section("removals", lines);
         freed.map_err(|error| error.to_string())
+    }
+
+    fn run_direct_syncs(&mut self, number: usize) {
+        let Some(broker) = &mut self.broker else { return };
+        let synced = broker.run_direct_syncs(self.now, number);
+        let lines = self.operations();
+        self.section(&format!("direct syncs of shard {number}"), lines);
+        if let Err(fatal) = synced {
+            self.ends(&fatal);
+        }
+    }
+
+    fn run_jobs(&mut self, number: usize) {
+        let Some(broker) = &mut self.broker else { return };
+        let jobs = broker.take_jobs(number);
+        if jobs.is_empty() {
+            return;
+        }
+        let mut lines: Vec<String> = jobs.iter().map(|job| trace::job(&self.names, job)).collect();
+        let done = broker.run_jobs(self.now, number, jobs);
+        lines.extend(self.operations());
+        self.section(&format!("jobs of shard {number}"), lines);
+        if let Err(fatal) = done {
+            self.ends(&fatal);
+        }
     }
 
     /// Passes and syncs until nothing more happens.

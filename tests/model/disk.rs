@@ -255,7 +255,7 @@ fn what_cannot_be_removed_is_told_when_everything_else_is() {
         disk.run(vec![create(number)]).expect("nothing fails");
         disk.run(vec![job(Job::RemoveLog { partition: partition(number) })]).expect("nothing fails");
     }
-    assert!(disk.has_removed() && !disk.has_removed());
+    assert!(disk.job_runner().has_removed() && !disk.job_runner().has_removed());
     let used = fs.used();
     let mut removals = disk.removals(1 << 20);
     fs.fail(Op::Remove, "removed/2", 0, Fault::Io);

@@ -8,7 +8,7 @@ use caudal_broker::consensus::voters_to_peer;
 use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId};
 use caudal_broker::log::journal::{self, JournalConfig, JournalStats};
 use caudal_broker::log::{
-    Disk, Fatal, Fs, Job, Log, LogConfig, MemoryFolder, MetaLog, Reader, Removals, Round, Voters, WrittenEnds,
+    Disk, Fatal, Fs, Job, Log, LogConfig, MemoryFolder, MetaLog, Reader, Removals, Voters, WrittenEnds,
 };
 use caudal_broker::node::{
     Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMessage,
@@ -17,11 +17,13 @@ use caudal_broker::node::{
 use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
 use caudal_broker::runtime::shard::{
-    Adoption, LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
+    Adoption, LogRead, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
 };
 use caudal_broker::state::{Catalog, TopicDefaults};
 use caudal_proto::peer;
 use prost::Message as _;
+
+use crate::disk_work::{DiskWork, Part};
 
 pub(crate) const SHARDS: u32 = 2;
 
@@ -77,8 +79,7 @@ pub(crate) struct Broker {
     pub(crate) checkpoints_hang: bool,
     /// Passes leave the messages between shards waiting.
     pub(crate) holds_mail: bool,
-    rounds: VecDeque<(usize, Round)>,
-    paced_syncs: Vec<(usize, PacedSync)>,
+    pub(crate) disk_work: DiskWork,
     mail: VecDeque<(ShardId, ShardMessage)>,
     pub(crate) views: BTreeMap<PartitionId, View>,
     pub(crate) catalog: Option<Arc<Catalog>>,
@@ -99,10 +100,6 @@ pub(crate) struct Broker {
     pub(crate) adoptions: Vec<Adoption>,
     /// Messages with entries that went apart from those for followers in step.
     pub(crate) fed: usize,
-    /// How many logs each round makes, and removes.
-    pub(crate) made: Vec<usize>,
-    pub(crate) removed: Vec<usize>,
-    pub(crate) index_jobs: u64,
     /// The replicas whose open logs it has deleted.
     pub(crate) deleted: Vec<ReplicaId>,
     /// How many partitions a pass serves.
@@ -245,8 +242,7 @@ impl Broker {
             has_ticked: true,
             checkpoints_hang: false,
             holds_mail: false,
-            rounds: VecDeque::new(),
-            paced_syncs: Vec::new(),
+            disk_work: DiskWork::default(),
             mail: VecDeque::new(),
             views: BTreeMap::new(),
             catalog: None,
@@ -261,9 +257,6 @@ impl Broker {
             tier_tasks: Vec::new(),
             adoptions: Vec::new(),
             fed: 0,
-            made: Vec::new(),
-            removed: Vec::new(),
-            index_jobs: 0,
             turns: usize::MAX,
             identity: identity.clone(),
             deleted: Vec::new(),
@@ -323,7 +316,7 @@ impl Broker {
 
     /// The jobs that wait for the disk.
     pub(crate) fn jobs(&self) -> impl Iterator<Item = &Job> {
-        self.rounds.iter().flat_map(|(_, round)| &round.jobs)
+        self.disk_work.jobs()
     }
 
     /// A tenth of a second passes everywhere.
@@ -390,10 +383,10 @@ impl Broker {
         for shard in 0..self.shards.len() {
             self.pass(now, shard)?;
         }
-        if self.rounds.is_empty() {
+        if self.disk_work.is_empty() {
             return Ok(!self.mail.is_empty() || !self.reads.is_empty());
         }
-        self.sync(now, true).map(|()| true)
+        self.sync(now, Part::ALL).map(|()| true)
     }
 
     /// The rest of a pass; says whether partitions wait for the next one.
@@ -402,14 +395,7 @@ impl Broker {
         shard.flush(now, self.turns)?;
         let more = shard.has_more();
         let effects: Vec<ShardEffect> = std::iter::from_fn(|| shard.next_effect()).collect();
-        if let Some(round) = shard.take_round(now) {
-            let count = |of: fn(&Job) -> bool| round.jobs.iter().filter(|job| of(job)).count();
-            self.made.push(count(|job| matches!(job, Job::Create { .. })));
-            self.removed.push(count(|job| matches!(job, Job::RemoveLog { .. })));
-            self.index_jobs += count(|job| matches!(job, Job::Index(_))) as u64;
-            self.rounds.push_back((number, round));
-        }
-        self.paced_syncs.extend(shard.take_paced_sync(now).map(|sync| (number, sync)));
+        self.disk_work.take_from(now, number, shard);
         for effect in effects {
             self.carry_out(now, effect);
         }
@@ -491,10 +477,11 @@ impl Broker {
 
     /// The paced syncs that wait are done.
     pub(crate) fn sync_paced(&mut self, now: Now) -> Result<(), Fatal> {
-        for (shard, sync) in std::mem::take(&mut self.paced_syncs) {
-            self.shards[shard].paced_sync_done(now, sync.run()?)?;
-        }
-        Ok(())
+        self.disk_work.run_paced(now, &mut self.shards)
+    }
+
+    pub(crate) fn run_oldest_sync(&mut self, now: Now) -> Result<(), Fatal> {
+        self.disk_work.run_oldest_sync(now, &mut self.shards)
     }
 
     /// The last rounds of a clean stop.
@@ -504,17 +491,9 @@ impl Broker {
         self.settle()
     }
 
-    /// The disk runs the rounds that wait, all together or the first alone.
-    pub(crate) fn sync(&mut self, now: Now, all: bool) -> Result<(), Fatal> {
+    /// The disk completes a part of the work that waits.
+    pub(crate) fn sync(&mut self, now: Now, part: Part) -> Result<(), Fatal> {
         self.maintain_journal(now)?;
-        let count = if all { self.rounds.len() } else { self.rounds.len().min(1) };
-        let (shards, rounds): (Vec<usize>, Vec<Round>) = self.rounds.drain(..count).unzip();
-        if rounds.is_empty() {
-            return Ok(());
-        }
-        for (shard, done) in shards.into_iter().zip(self.disk.run(rounds)?) {
-            self.shards[shard].round_done(now, done)?;
-        }
-        Ok(())
+        self.disk_work.run(now, part, &mut self.disk, &mut self.shards)
     }
 }

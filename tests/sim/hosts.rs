@@ -12,6 +12,7 @@ use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op};
 
 use crate::agreement::partitions;
 use crate::broker::{Broker, NoStart, Profile, SHARDS};
+use crate::disk_work::Part;
 use crate::network::Letter;
 use crate::world::World;
 
@@ -248,17 +249,22 @@ impl World {
     }
 
     pub(crate) fn sync(&mut self, at: usize) {
-        let (now, all) = (self.now_at(at), self.rng.once_in(2));
+        let now = self.now_at(at);
+        let direct_syncs = if self.rng.once_in(3) { self.rng.below(256) } else { u64::MAX };
+        let part = Part { all_rounds: self.rng.once_in(2), direct_syncs, jobs: !self.rng.once_in(3) };
         if self.hosts[at].slow_until <= self.steps {
             let paced = self.memory && self.rng.once_in(2);
-            self.with_broker(at, |broker| if paced { broker.sync_paced(now) } else { broker.sync(now, all) });
+            self.with_broker(
+                at,
+                |broker| if paced { broker.sync_paced(now) } else { broker.sync(now, part) },
+            );
         }
     }
 
     fn sync_all(&mut self, at: usize) {
         let now = self.now_at(at);
         if self.hosts[at].slow_until <= self.steps {
-            self.with_broker(at, |broker| broker.sync(now, true));
+            self.with_broker(at, |broker| broker.sync(now, Part::ALL));
             if !self.hosts[at].paced_syncs_hang {
                 self.with_broker(at, |broker| broker.sync_paced(now));
             }
@@ -306,7 +312,7 @@ impl World {
         if let Some(broker) = host.broker.take() {
             let (journal, counts) = (broker.journal_stats(), &mut self.coverage.counts);
             counts.journaled += journal.writes;
-            counts.index_jobs += broker.index_jobs;
+            counts.index_jobs += broker.disk_work.index_jobs;
             counts.replays += u64::from(journal.live_bytes > 0);
             self.trace.add_broker(broker.trace);
         }

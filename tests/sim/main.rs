@@ -13,6 +13,7 @@ mod compaction;
 mod coordinators;
 mod coverage;
 mod degraded;
+mod disk_work;
 mod followers;
 mod frames;
 mod hosts;

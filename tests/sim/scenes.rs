@@ -3,6 +3,7 @@
 mod access;
 mod clocks;
 mod damage;
+mod disk_work;
 mod ends;
 mod full_disk;
 mod import;

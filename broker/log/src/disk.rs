@@ -2,7 +2,9 @@
 
 mod creation;
 mod job;
+mod job_runner;
 mod parallel;
+mod preparation;
 mod removals;
 mod removed;
 mod reserve;
@@ -12,18 +14,17 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use caudal_broker_base::ids::PartitionId;
 
 pub(crate) use self::job::present;
+pub use self::job_runner::JobRunner;
 pub(crate) use self::parallel::each;
 pub use self::removals::{Left, RemovalError, Removals};
-use self::removed::Removed;
-use self::reserve::Reserve;
 use self::restore::Restorer;
 use super::journal::{Checkpointer, Journal, JournalConfig, JournalStats};
-use super::{Fatal, File, Fs, Location, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
+use super::{Committed, Fatal, File, Fs, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
+use crate::limits::JOURNAL_BLOCK_BYTES_MAX;
 
 /// The disk of one data folder. One thread owns it.
 pub struct Disk {
@@ -32,41 +33,56 @@ pub struct Disk {
     meta: MetaLog,
     journal: Option<Journal>,
     checkpointer: Checkpointer,
-    reserve: Reserve,
-    removed: Removed,
+    jobs: JobRunner,
     restorer: Restorer,
-    /// Set when removed files have given their space back.
-    freed: Arc<AtomicBool>,
     failed: bool,
 }
 
 impl Disk {
     /// The disk of the data folder at `root`.
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, meta: MetaLog) -> Disk {
-        let (reserve, removed) = (Reserve::new(&root), Removed::new(&root));
+        let jobs = JobRunner::new(Arc::clone(&fs), &root);
         let restorer = Restorer { lock_file: None, waits: || false };
         let checkpointer = Checkpointer::new(Arc::clone(&fs));
-        Disk {
-            fs,
-            root,
-            meta,
-            journal: None,
-            checkpointer,
-            reserve,
-            removed,
-            restorer,
-            freed: Arc::default(),
-            failed: false,
-        }
+        Disk { fs, root, meta, journal: None, checkpointer, jobs, restorer, failed: false }
     }
 
-    /// Runs rounds of any number of shards together: the meta log is synced once, and so is each file.
+    /// Makes the rounds of any number of shards durable together: the meta log is synced once, and so is the journal. The
+    /// journal takes about `journal_budget` bytes of their writes. The results say what is left to the caller.
     ///
     /// # Errors
     /// The first write or sync that failed. After it nothing is tried again: neither the rest of these rounds nor any later
     /// one.
-    pub fn run(&mut self, rounds: Vec<Round>) -> Result<Vec<RoundDone>, Fatal> {
-        self.guarded(|disk| disk.rounds(rounds))
+    ///
+    /// # Panics
+    /// A round still has [jobs](Round::take_jobs).
+    pub fn commit(&mut self, rounds: Vec<Round>, journal_budget: u64) -> Result<Vec<Committed>, Fatal> {
+        assert!(rounds.iter().all(|round| round.jobs.is_empty()), "invariant: jobs run after their round");
+        self.guarded(|disk| disk.rounds(rounds, journal_budget))
+    }
+
+    /// Commits rounds, and does the rest of their work on this thread too. A running broker uses other threads for that.
+    ///
+    /// # Errors
+    /// As [`Disk::commit`].
+    pub fn run(&mut self, mut rounds: Vec<Round>) -> Result<Vec<RoundDone>, Fatal> {
+        self.guarded(|disk| {
+            let jobs: Vec<_> = rounds.iter_mut().map(Round::take_jobs).collect();
+            let committed = disk.rounds(rounds, JOURNAL_BLOCK_BYTES_MAX)?;
+            sync_files(&*disk.fs, committed.iter().flat_map(|round| &round.declined))?;
+            for sync in committed.iter().flat_map(|round| round.journaled.iter().chain(&round.declined)) {
+                disk.restore_if_missing(sync)?;
+            }
+            let mut done = Vec::with_capacity(committed.len());
+            for (round, jobs) in committed.into_iter().zip(jobs) {
+                done.push(RoundDone { number: round.number, jobs: disk.jobs.run(jobs)? });
+            }
+            Ok(done)
+        })
+    }
+
+    pub fn job_runner(&self) -> JobRunner {
+        self.jobs.clone()
     }
 
     /// From now on, small writes go through the journal, which must have been replayed. Without disk space for it nothing
@@ -134,28 +150,12 @@ impl Disk {
     /// # Errors
     /// As [`Disk::run`].
     pub fn sweep(&mut self) -> Result<(), Fatal> {
-        self.guarded(|disk| {
-            for (partition, meta) in disk.meta.partitions() {
-                job::sweep(&*disk.fs, &disk.root, &mut disk.removed, *partition, meta)
-                    .map_err(|e| Fatal::file("sweep", &paths::partition_home(&disk.root, *partition), e))?;
-            }
-            // A process that died may not have synced what it removed. After a power cut, a truncated segment could come back
-            // and count as the successor of entries that were acknowledged since.
-            let removed = paths::removed_dir(&disk.root);
-            present(disk.fs.sync_dir(&removed)).map_err(|e| Fatal::file("sync", &removed, e))?;
-            disk.take_reserve()
-        })
+        self.guarded(|disk| disk.jobs.sweep(disk.meta.partitions().iter()))
     }
 
     /// The work that gives back the disk space of removed files, about `step_bytes` at a time. Only one of these may exist.
     pub fn removals(&self, step_bytes: u64) -> Removals {
-        let folder = paths::removed_dir(&self.root);
-        Removals::new(Arc::clone(&self.fs), folder, step_bytes, Arc::clone(&self.freed))
-    }
-
-    /// Whether [`Disk::removals`] has got more to do since the last call.
-    pub fn has_removed(&mut self) -> bool {
-        self.removed.has_new()
+        self.jobs.removals(step_bytes)
     }
 
     /// As [`MetaLog::wait_for_room`].
@@ -185,39 +185,52 @@ impl Disk {
         Ok(done)
     }
 
-    fn rounds(&mut self, mut rounds: Vec<Round>) -> Result<Vec<RoundDone>, Fatal> {
+    fn rounds(&mut self, mut rounds: Vec<Round>, journal_budget: u64) -> Result<Vec<Committed>, Fatal> {
+        // Release logs first, so that no replay undoes what follows from this round.
         if let Some(journal) = &mut self.journal {
-            journal.release(rounds.iter().flat_map(Round::released).collect())?;
+            journal.release(rounds.iter().flat_map(|round| round.releases.iter().copied()).collect())?;
         }
+
         let changes: Vec<MetaChange> = rounds.iter_mut().flat_map(|round| round.meta.drain(..)).collect();
         self.meta.append(&changes).map_err(|e| Fatal::new("write", "the meta log", e))?;
+
         let segments = rounds.iter().flat_map(|round| &round.sync);
-        match &mut self.journal {
-            Some(journal) => journal.sync(segments)?,
-            None => sync_files(&*self.fs, segments)?,
-        }
+        let declined = match &mut self.journal {
+            Some(journal) => journal.sync(segments, journal_budget)?,
+            None => sync_files(&*self.fs, segments).map(|()| BTreeSet::new())?,
+        };
         if changes.iter().any(|change| change.what.must_sync()) {
             self.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e))?;
         }
+
         // After the syncs: a file that is in place now was in place with everything that this round acknowledges.
         self.keep_shared_files()?;
-        for sync in rounds.iter().flat_map(|round| &round.sync) {
-            if matches!(sync.file.location(), Location::Missing(_)) {
-                self.keep_in_place(&*sync.file)?;
-                // A checkpoint may have been told of an error in the restored file.
-                sync.sync()?;
-            }
-        }
-        if self.freed.swap(false, Ordering::Acquire) {
-            self.take_reserve()?;
-        }
-        let mut done = Vec::with_capacity(rounds.len());
+        let mut results = Vec::with_capacity(rounds.len());
         for round in rounds {
-            let places = (&mut self.reserve, &mut self.removed);
-            let jobs = job::run_all(&self.fs, &self.root, places, round.jobs)?;
-            done.push(RoundDone { number: round.number, jobs });
+            results.push(self.conclude(round, &declined)?);
         }
-        Ok(done)
+        self.jobs.renew_reserve()?;
+        Ok(results)
+    }
+
+    /// Sorts the segments of a round by what has become of them, and checks those that it has synced itself.
+    fn conclude(&self, round: Round, declined: &BTreeSet<PartitionId>) -> Result<Committed, Fatal> {
+        let mut journaled = round.sync;
+        let is_offered = |sync: &SyncFile| self.journal.is_some() && sync.copy.is_some();
+        for synced in journaled.extract_if(.., |sync| !is_offered(sync)) {
+            self.restore_if_missing(&synced)?;
+        }
+        let declined = journaled.extract_if(.., |sync| declined.contains(&sync.partition)).collect();
+        Ok(Committed { number: round.number, journaled, declined })
+    }
+
+    fn restore_if_missing(&self, sync: &SyncFile) -> Result<(), Fatal> {
+        if !sync.is_missing() {
+            return Ok(());
+        }
+        self.keep_in_place(&*sync.file)?;
+        // A checkpoint may have been told of an error in the restored file.
+        sync.sync()
     }
 
     fn keep_shared_files(&self) -> Result<(), Fatal> {
@@ -227,11 +240,6 @@ impl Disk {
 
     fn keep_in_place(&self, file: &dyn File) -> Result<(), Fatal> {
         self.restorer.keep_in_place(&*self.fs, &self.root, file)
-    }
-
-    fn take_reserve(&mut self) -> Result<(), Fatal> {
-        let taken = self.reserve.take(&*self.fs);
-        taken.map_err(|e| Fatal::file("allocation", &paths::reserve_path(&self.root), e))
     }
 }
 

@@ -3,6 +3,7 @@
 //! Segments remain the Raft log. The journal has copies of their newest bytes, and is read only at startup. Two files take turns:
 //! while the *current* one takes blocks, a checkpoint syncs the segments that the *older* one mentions.
 
+mod admission;
 mod block;
 mod checkpoint;
 mod contents;
@@ -22,7 +23,7 @@ pub use self::contents::{Contents, peek};
 use self::files::Files;
 pub use self::replay::{ReplayError, Replayed, replay};
 use crate::disk::sync_together;
-use crate::limits::{JOURNAL_AGE_MS, JOURNAL_BLOCK_BYTES_MAX, JOURNAL_IDLE_MS};
+use crate::limits::{JOURNAL_AGE_MS, JOURNAL_IDLE_MS};
 use crate::{Fatal, File, Fs, SyncFile, sync_files};
 
 #[derive(Debug, Clone, Copy)]
@@ -79,34 +80,33 @@ impl Journal {
         }))
     }
 
-    /// Makes the writes to these segments durable: small ones through the journal, and the others directly.
-    pub(crate) fn sync<'a>(&mut self, segments: impl Iterator<Item = &'a SyncFile>) -> Result<(), Fatal> {
-        let (mut copied, mut direct) = (Vec::new(), Vec::new());
-        let device = self.files.device();
+    /// Makes the writes to these segments durable: those with a copy through the journal, and the others directly. Returns the
+    /// partitions whose copies it has declined, and whose writes are therefore not durable.
+    pub(crate) fn sync<'a>(
+        &mut self,
+        segments: impl Iterator<Item = &'a SyncFile>,
+        budget: u64,
+    ) -> Result<BTreeSet<PartitionId>, Fatal> {
+        let (offered, direct): (Vec<_>, Vec<_>) = segments.partition(|segment| segment.copy.is_some());
+        let (admitted, mut declined) = admission::admit(offered, self.files.device(), budget);
+
         self.block.clear();
-        for segment in segments {
-            // Another device may be missing when the journal is replayed.
-            match segment.copy.as_ref().filter(|_| segment.file.device() == device) {
-                Some(copy) if self.block.bytes() < JOURNAL_BLOCK_BYTES_MAX => {
-                    self.block.push_write(copy);
-                    copied.push(segment);
-                }
-                _ => direct.push(segment),
-            }
+        for copy in admitted.iter().filter_map(|segment| segment.copy.as_ref()) {
+            self.block.push_write(copy);
         }
-        // A single segment takes one sync either way, and is not worth another one in the checkpoint.
-        let saves_syncs =
-            copied.len() > 1 || copied.iter().any(|it| self.current.contains_key(&it.partition));
-        if saves_syncs {
-            if let Some(journal) = self.append(&copied)? {
-                let files = [journal].into_iter().chain(self.files.take_due_mark());
-                sync_together(&*self.fs, direct.into_iter(), files)?;
-                self.stats.writes += copied.len() as u64;
-                return self.files.note_synced();
-            }
-            self.stats.overflows += copied.len() as u64;
-        }
-        sync_files(&*self.fs, direct.into_iter().chain(copied))
+        let journal = if admitted.is_empty() { None } else { self.append(&admitted)? };
+        let Some(journal) = journal else {
+            self.stats.overflows += admitted.len() as u64;
+            declined.extend(admitted.iter().map(|segment| segment.partition));
+            sync_files(&*self.fs, direct.into_iter())?;
+            return Ok(declined);
+        };
+
+        let files = [journal].into_iter().chain(self.files.take_due_mark());
+        sync_together(&*self.fs, direct.into_iter(), files)?;
+        self.stats.writes += admitted.len() as u64;
+        self.files.note_synced()?;
+        Ok(declined)
     }
 
     /// Ensures that no replay will write to these partitions what has been journaled so far.

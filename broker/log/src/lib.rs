@@ -57,7 +57,7 @@ pub use clean::{
     PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,
 };
 pub use damage::{Hole, OffsetRange};
-pub use disk::{Disk, Left, RemovalError, Removals, sync_files};
+pub use disk::{Disk, JobRunner, Left, RemovalError, Removals, sync_files};
 pub use entry::{Entry, EntryEnd, Kind};
 pub use fatal::{Fatal, is_no_space};
 pub use folder::{Folder, FolderError, Home, Identity, LockFile, raise_format};
@@ -76,7 +76,7 @@ pub use reader::{
 };
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
-pub use round::{Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};
+pub use round::{Committed, Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};
 pub use scrub::{Pace, Scrubbed};
 pub use segment::{SegmentFacts, SegmentHeader};
 pub use snapshot::{SnapshotError, read_snapshot};

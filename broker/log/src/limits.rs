@@ -55,8 +55,7 @@ pub const SEGMENT_EMPTY_BYTES: u64 = 8 * 1024;
 /// The first size of a segment file that takes records; it grows by doubling.
 pub const SEGMENT_FIRST_BYTES: u64 = 64 * 1024;
 
-/// Logs that a shard creates in one round. Writes wait for it, and so do the votes of the partitions that were created before:
-/// an election takes several rounds, and begins again if they take longer than its timeout.
+/// Logs that are created together. The shard opens all of them in one pass, for which its other partitions wait.
 pub const LOGS_MADE_AT_ONCE: usize = 32;
 
 /// How much earlier than necessary a journaled segment may grow: at most half its size, and this much.
@@ -93,9 +92,12 @@ pub const FREQUENT_SYNC_MS: u64 = 5;
 pub const SMALL_SYNCS_IN_A_ROW: u32 = 32;
 
 /// A segment with more new bytes in a round is synced directly. Writing them twice would cost more than the sync.
-pub const JOURNAL_WRITE_BYTES_MAX: usize = 32 * 1024;
+pub const JOURNAL_WRITE_BYTES_MAX: usize = SMALL_SYNC_BYTES as usize;
 
-/// Once a round has journaled this much, it syncs its other segments directly.
+/// Writes up to this size are journaled beyond the round's budget: a direct sync, with its metadata, would write as much.
+pub const JOURNAL_TINY_WRITE_BYTES: u64 = 8 * 1024;
+
+/// The most that one round journals, whatever its budget. A replay corrects flipped bits in blocks of up to twice this size.
 pub const JOURNAL_BLOCK_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// The largest size of each of the journal's two files. Larger ones mean fewer checkpoints, and a longer replay.

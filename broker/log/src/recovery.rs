@@ -359,6 +359,7 @@ fn assemble(
         producers_before: None,
         indexing: Default::default(),
         recent: Default::default(),
+        pending_jobs: Default::default(),
         small_syncs: Default::default(),
         uses_journal: false,
         journaled: Default::default(),

@@ -8,7 +8,7 @@
 //! 2. meta changes are appended to the meta log, in the order of the round;
 //! 3. the segment files are synced, or the journal in their place;
 //! 4. the meta log is synced, if one of the changes must be durable;
-//! 5. the jobs run, in order.
+//! 5. the jobs run, in order. A running broker does that on another thread, while later rounds go on.
 
 use std::io;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use parking_lot::Mutex;
 
-use super::{Fatal, File, Head, IndexJob, MetaChange, ProducerFrame, SegmentHeader};
+use super::{Fatal, File, Head, IndexJob, Location, MetaChange, ProducerFrame, SegmentHeader};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -41,11 +41,19 @@ impl Round {
         self.meta.is_empty() && self.sync.is_empty() && self.jobs.is_empty() && self.releases.is_empty()
     }
 
-    /// [`Round::releases`], and the partitions whose logs a job removes or replaces.
-    pub(crate) fn released(&self) -> impl Iterator<Item = PartitionId> {
-        let replaces =
-            |job: &&Job| matches!(job, Job::Create { .. } | Job::RemoveLog { .. } | Job::SetAside { .. });
-        self.releases.iter().copied().chain(self.jobs.iter().filter(replaces).map(Job::partition))
+    /// Whether it syncs nothing but its writes: no release, and no meta change that must be durable.
+    pub fn has_only_writes(&self) -> bool {
+        self.releases.is_empty() && !self.meta.iter().any(|change| change.what.must_sync())
+    }
+
+    /// Takes the jobs, which must run after the round. The round then releases the logs that they remove or replace.
+    pub fn take_jobs(&mut self) -> Vec<Job> {
+        for job in &self.jobs {
+            if matches!(job, Job::Create { .. } | Job::RemoveLog { .. } | Job::SetAside { .. }) {
+                self.releases.push(job.partition());
+            }
+        }
+        std::mem::take(&mut self.jobs)
     }
 }
 
@@ -56,6 +64,8 @@ pub struct SyncFile {
     pub partition: PartitionId,
     /// The file.
     pub file: Arc<dyn File>,
+    /// The size of the frames that the sync makes durable.
+    pub bytes: u64,
     /// Everything that has changed in the file since its last round. The journal may store this instead of a sync.
     pub(crate) copy: Option<SegmentWrite>,
     /// Whether a sync has failed. Locked during each: the kernel reports an error once, and a checkpoint also syncs the file.
@@ -64,11 +74,18 @@ pub struct SyncFile {
 
 impl SyncFile {
     pub(crate) fn new(partition: PartitionId, file: Arc<dyn File>) -> SyncFile {
-        SyncFile { partition, file, copy: None, failed: Arc::default() }
+        SyncFile { partition, file, bytes: 0, copy: None, failed: Arc::default() }
     }
 
-    pub(crate) fn without_copy(&self) -> SyncFile {
+    /// The same file, for a sync that the journal cannot replace.
+    pub fn without_copy(&self) -> SyncFile {
         SyncFile { copy: None, ..self.clone() }
+    }
+
+    /// Whether another program has deleted, renamed or replaced the file. Then nothing in it may be acknowledged until a round
+    /// has restored it.
+    pub fn is_missing(&self) -> bool {
+        matches!(self.file.location(), Location::Missing(_))
     }
 
     pub(crate) fn sync(&self) -> Result<(), Fatal> {
@@ -213,7 +230,16 @@ impl LogStart {
     }
 }
 
-/// The result of a round. There is none if the round failed: then the process stops.
+/// The result of [`Disk::commit`](super::Disk::commit): the round's releases and meta changes are durable.
+pub struct Committed {
+    pub number: u64,
+    /// Segments whose writes are durable in the journal. The caller must check that they are not [missing](SyncFile::is_missing).
+    pub journaled: Vec<SyncFile>,
+    /// Segments whose writes are **not** durable. The caller must sync them, and then check the same.
+    pub declined: Vec<SyncFile>,
+}
+
+/// The result of a round with its jobs. There is none if the round failed: then the process stops.
 pub struct RoundDone {
     /// The round's number.
     pub number: u64,

@@ -23,7 +23,7 @@ use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use self::cut::Cut;
 use self::indexing::Indexing;
 use self::journaling::Journaled;
-use self::plan::Planned;
+use self::plan::{PendingJob, Planned};
 use self::small_syncs::SmallSyncs;
 use super::clean::CloseOnDrop;
 use super::gather::Gather;
@@ -79,6 +79,8 @@ pub struct Log {
     pub(super) terms: Vec<(Index, Term)>,
     pub(super) mark: Mark,
     pub(super) planned: Option<Planned>,
+    /// In the order in which they run.
+    pub(super) pending_jobs: VecDeque<PendingJob>,
     pub(super) start_changed: bool,
     /// This node's state machine does not need the entries up to here any more.
     pub(super) applied: Index,

@@ -15,9 +15,9 @@ use crate::limits::ASSIGNMENTS_PER_PASS_MAX;
 /// What the disk is doing with the jobs of earlier assignments.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DiskJobs {
-    /// Jobs that wait for a round.
+    /// Jobs that have not begun.
     pub(super) waiting: usize,
-    /// A round has just ended.
+    /// Some have just ended.
     pub(super) moved: bool,
 }
 
@@ -54,7 +54,7 @@ impl Assignments {
         self.order.is_empty()
     }
 
-    /// Whether a pass would take some. After a round it always does: on a full disk the jobs are tried again without end, and
+    /// Whether a pass would take some. After jobs have ended it always does: on a full disk the jobs are tried again without end, and
     /// the deletion that makes room may wait here.
     pub(super) fn are_due(&self, jobs: DiskJobs) -> bool {
         !self.is_empty() && (jobs.moved || jobs.waiting < ASSIGNMENTS_PER_PASS_MAX)

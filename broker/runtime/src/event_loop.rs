@@ -13,11 +13,12 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::Duration;
 
 use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
-use caudal_broker_log::{Fatal, RoundDone};
+use caudal_broker_log::{Committed, Fatal};
 use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published, Reply, Ticket};
 use caudal_broker_state::{Catalog, TopicConfig};
 use caudal_proto::peer::PartitionStatus;
@@ -28,7 +29,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 use super::assignments::{Assignments, DiskJobs};
 use super::catch_up::CatchUpReader;
 use super::clock::Clock;
-use super::disk::Rounds;
+use super::disk::{DiskEvent, DiskQueues};
 use super::elections::Elections;
 use super::handle::{ShardCall, Submission};
 use super::lifecycle::Lifecycle;
@@ -38,10 +39,10 @@ use super::partition_view::PartitionView;
 use super::peers::{Contact, PeerEvent, Peers, Transport, Undelivered};
 use super::polling::Polling;
 use super::problems::ProblemKind;
-use super::shard::{LogRead, PacedSyncDone, RepairStep, Shard, ShardEffect, ShardInput};
+use super::shard::{DirectSyncDone, LogRead, RepairStep, Shard, ShardEffect, ShardInput};
 use super::tickets::{ReplyTo, Tickets};
-use super::uploads;
 use super::views::Views;
+use super::{sleepers, uploads};
 use crate::limits;
 
 /// Everything that a loop works with.
@@ -50,10 +51,10 @@ pub struct Parts {
     pub id: ShardId,
     pub inbox: mpsc::Receiver<ShardCall>,
     /// Completions of the disk thread.
-    pub done: mpsc::Receiver<RoundDone>,
+    pub done: mpsc::Receiver<Committed>,
     /// The mailboxes of all shards, in order.
     pub mailboxes: Arc<[Mailbox]>,
-    pub rounds: Rounds,
+    pub disk: DiskQueues,
     pub views: Arc<Views>,
     /// For reads that block.
     pub catch_up: Arc<CatchUpReader>,
@@ -78,7 +79,7 @@ pub struct EventLoop {
     replies: Vec<(Ticket, Reply)>,
     assignments: Assignments,
     /// The paced sync that runs, if there is one.
-    paced_sync: JoinSet<Result<PacedSyncDone, Fatal>>,
+    paced_sync: JoinSet<Result<DirectSyncDone, Fatal>>,
     /// When the pass began, in microseconds.
     pass_micros: u64,
     ticked: bool,
@@ -119,10 +120,11 @@ impl EventLoop {
     }
 
     async fn serve(&mut self) -> Result<(), Fatal> {
+        sleepers::enter_shard(self.parts.id);
         let mut tick = interval(Duration::from_millis(limits::TICK_MS));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.pass(None)?;
-        self.send_round();
+        self.send_disk_work(false);
         while !(self.stopping
             && self.parts.inbox.is_empty()
             && self.assignments.is_empty()
@@ -136,14 +138,14 @@ impl EventLoop {
                 // costs as much as all the rest of a small batch. After a round the disk is idle, so the next round goes first.
                 yield_now().await;
             }
-            self.send_round();
+            self.send_disk_work(after_round);
             if self.has_more() {
                 // The connections are tasks of this thread: other brokers hear from it between two passes over many partitions.
                 yield_now().await;
             }
         }
         if let Some(last) = self.parts.shard.close()
-            && self.parts.rounds.hand_over(self.parts.id, last)
+            && self.parts.disk.send_round(self.parts.id, Some(last))
         {
             // The disk thread reports its own failure.
             let _ = self.parts.done.recv().await;
@@ -157,7 +159,7 @@ impl EventLoop {
     }
 
     /// Waits until there is something to do, and takes the inputs that have arrived.
-    async fn gather(&mut self, tick: &mut Interval) -> Result<Option<RoundDone>, Fatal> {
+    async fn gather(&mut self, tick: &mut Interval) -> Result<Option<Committed>, Fatal> {
         let more = self.has_more();
         let Parts { inbox, done, mailboxes, id, shard, clock, polling, .. } = &mut self.parts;
         let mailbox = &mailboxes[id.0 as usize];
@@ -166,7 +168,7 @@ impl EventLoop {
             biased;
             Some(result) = self.paced_sync.join_next() => {
                 let result = result.map_err(|panic| Fatal::new("sync", "memory topics", panic.into()))?;
-                shard.paced_sync_done(clock.now(), result?)?;
+                shard.direct_sync_done(clock.now(), result?)?;
             }
             result = done.recv() => finished = result,
             _ = tick.tick() => self.ticked = true,
@@ -199,10 +201,10 @@ impl EventLoop {
 
     /// Lets the state machine handle the inputs, and carries out its outputs except the round. Returns whether a connection has
     /// something to send.
-    fn pass(&mut self, done: Option<RoundDone>) -> Result<bool, Fatal> {
+    fn pass(&mut self, done: Option<Committed>) -> Result<bool, Fatal> {
         let now = self.parts.clock.now();
         self.pass_micros = self.parts.clock.micros();
-        let moved = done.is_some();
+        let mut moved = false;
         if let Some(done) = done {
             self.parts.shard.round_done(now, done)?;
         }
@@ -215,7 +217,13 @@ impl EventLoop {
                     }
                 }
                 Mail::Input(input) => self.parts.shard.handle(now, *input),
+                Mail::Disk(DiskEvent::Synced(done)) => self.parts.shard.direct_sync_done(now, done)?,
+                Mail::Disk(DiskEvent::JobsDone(results)) => {
+                    moved = true;
+                    self.parts.shard.jobs_done(now, &results)?;
+                }
                 Mail::Wake(view) => view.wake(self.parts.id),
+                Mail::WakeTasks(wakers) => wakers.into_iter().for_each(Waker::wake),
                 Mail::Peer(event) => self.peer_event(now, event),
                 Mail::Connection(incoming) => {
                     tokio::spawn(incoming.read(Arc::clone(&self.parts.transport)));
@@ -247,14 +255,19 @@ impl EventLoop {
         Ok(speaks)
     }
 
-    /// Sends the next round to the disk thread, if that has none and there is something to write.
-    fn send_round(&mut self) {
+    /// Sends the next round, direct syncs and jobs to their threads, as far as they are due.
+    fn send_disk_work(&mut self, after_round: bool) {
         let now = self.parts.clock.now();
-        if let Some(round) = self.parts.shard.take_round(now)
-            && !self.parts.rounds.hand_over(self.parts.id, round)
-        {
+        let Parts { shard, disk, id, .. } = &mut self.parts;
+        let round = shard.take_round(now);
+        // After a round, the disk thread waits briefly to hear whether another one follows.
+        if (round.is_some() || after_round) && !disk.send_round(*id, round) {
             // The disk thread has failed and reported it; nothing can become durable any more.
             self.stopping = true;
+        }
+        disk.send_direct_syncs(*id, shard.take_direct_syncs());
+        if let Some(jobs) = shard.take_jobs() {
+            disk.send_jobs(*id, jobs);
         }
         if let Some(sync) = self.parts.shard.take_paced_sync(now) {
             self.paced_sync.spawn_blocking(|| sync.run());
@@ -352,7 +365,7 @@ impl EventLoop {
                 self.parts.meter.commits.observe(self.pass_micros.saturating_sub(since));
             }
         }
-        self.tickets.wake_producers();
+        self.tickets.wake_producers(&self.parts.mailboxes);
         answered || sent
     }
 

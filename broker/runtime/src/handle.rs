@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::task::Waker;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
@@ -14,6 +13,7 @@ use smallvec::SmallVec;
 use tokio::sync::{mpsc, oneshot};
 
 use super::outcomes::{Outcome, Outcomes};
+use super::sleepers::Sleeper;
 use super::tickets::ReplyTo;
 
 /// A request to a shard.
@@ -112,7 +112,7 @@ impl Handle {
         let Ok(permit) = self.inboxes[shard.0 as usize].reserve().await else {
             let outcome =
                 |batch: Submission| Outcome { number: batch.number, result: Err(Refusal::ShuttingDown) };
-            return batches.into_iter().filter_map(|batch| to.push(outcome(batch))).for_each(Waker::wake);
+            return batches.into_iter().filter_map(|batch| to.push(outcome(batch))).for_each(Sleeper::wake);
         };
         permit.send(ShardCall::Batches(batches, Arc::clone(to)));
     }

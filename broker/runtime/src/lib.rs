@@ -61,6 +61,7 @@ mod removals;
 pub mod scrub;
 pub mod shard;
 pub mod sizing;
+pub mod sleepers;
 mod socket;
 pub mod stalls;
 pub mod store_check;

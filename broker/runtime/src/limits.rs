@@ -27,8 +27,8 @@ pub const INPUTS_PER_PASS_MAX: usize = 1024;
 /// Partitions that one pass of a shard serves. The shard sends nothing during a pass, and other brokers must hear from it.
 pub const TURNS_PER_PASS_MAX: usize = 512;
 
-/// Replicas that one pass adds or removes. A large topic brings thousands at once. More than the disk makes in a round would
-/// only wait there.
+/// Replicas that one pass adds or removes. A large topic brings thousands at once. More than the job thread creates at once
+/// would only wait there.
 pub const ASSIGNMENTS_PER_PASS_MAX: usize = LOGS_MADE_AT_ONCE;
 
 /// The valid values of `memory_bytes`. The least holds the largest batch in each of its forms, from arrival to decompression.
@@ -265,8 +265,39 @@ pub const POLL_PAUSE_MICROS_MAX: u64 = 5_000_000;
 /// Ticks between two retention checks of every log; a new segment or configuration is checked at once.
 pub const RETENTION_TICKS: u64 = 100;
 
-/// Logs that a shard removes in one round: the writes of all shards wait for a round.
-pub const LOGS_REMOVED_AT_ONCE: usize = 32;
+/// Jobs that a shard sends to the job thread at a time. Those of other shards wait for them.
+pub const JOBS_AT_ONCE: usize = LOGS_MADE_AT_ONCE;
+
+/// Direct syncs that run at once, each on a thread that starts when it is first needed.
+pub const DIRECT_SYNCS_MAX: usize = 64;
+
+/// This many run at once however large they are, so that the disk has work while one of them writes its metadata.
+pub const DIRECT_SYNCS_MIN: usize = 2;
+
+/// What a smaller direct sync counts as. It takes two or three of a volume's operations, whose number is limited too.
+pub const DIRECT_SYNC_BYTES_MIN: u64 = 128 * 1024;
+
+/// The bytes that direct syncs may have at the disk. The minimum is what a volume of 125 MB/s writes in 8 ms.
+pub const WRITE_WINDOW_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(16 << 20);
+
+/// A round may journal one part in this many of the write window. With less, a burst on a volume that lacks operations sends so
+/// many writes to direct syncs that the rounds stay slow for seconds.
+pub const JOURNAL_WINDOW_PART: u64 = 2;
+
+/// A round counts as delayed by other writes if it takes twice as long as the fastest recent one, and this much longer.
+pub const ROUND_DELAY_MICROS: u64 = 2_000;
+
+/// The fastest round is remembered for one to two times this long, because a volume's latency can change.
+pub const FASTEST_ROUND_MICROS: u64 = 10_000_000;
+
+/// After this long without a journaled write, direct syncs yield to nothing.
+pub const WRITE_WINDOW_IDLE_MICROS: u64 = 1_000_000;
+
+/// After a round, the disk thread waits for the shards' next ones for at most one part in this many of its duration.
+pub const ROUND_GATHERING_PART: u64 = 4;
+
+/// And at most this long.
+pub const ROUND_GATHERING_MICROS_MAX: u64 = 1_000;
 
 /// Bytes that are cut off a removed file at a time: a sync may have to wait for one such step.
 pub const REMOVAL_STEP_BYTES: u64 = 4 * caudal_broker_fs::FOLIO_BYTES_MAX;

@@ -1,16 +1,18 @@
 //! A shard's mailbox for messages from other shards and from the peers' thread. The shard takes all of them once a pass.
 //!
 //! Posting never waits, so two shards cannot wait for each other. Messages from shards are few by nature: assignments of
-//! partitions in the catalog, wake-ups of existing partitions, and one read for each follower that is behind. Messages from
+//! partitions in the catalog, wake-ups of existing partitions, one read for each follower that is behind, and one sync for each log. Messages from
 //! other brokers are counted in bytes. After each envelope with entries, the reader of the connection waits for
 //! [`Mailbox::room`]. Control messages above their limit are dropped.
 
 use std::sync::Arc;
+use std::task::Waker;
 
 use caudal_broker_node::ShardMessage;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+use super::disk::DiskEvent;
 use super::partition_view::PartitionView;
 use super::peers::{Incoming, PeerEvent};
 use super::shard::ShardInput;
@@ -23,8 +25,12 @@ pub enum Mail {
     Message(ShardMessage),
     /// For the shard: the result of a read.
     Input(Box<ShardInput>),
+    /// A direct sync or a list of jobs is done.
+    Disk(DiskEvent),
     /// The partition's view has changed: the shard wakes the requests that wait for it.
     Wake(Arc<PartitionView>),
+    /// Tasks of this shard's thread, which another shard has outcomes for.
+    WakeTasks(Vec<Waker>),
     /// From other brokers, or about them.
     Peer(PeerEvent),
     /// A connection of another broker, which this shard reads.

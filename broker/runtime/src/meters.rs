@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use super::disk_budget::DiskBudget;
 use super::stalls::Stalls;
 use super::watchdog::Progress;
+use crate::limits::DIRECT_SYNCS_MAX;
 use groups::GroupsMeter;
 use histogram::Histogram;
 use kafka::KafkaMeter;
@@ -30,10 +31,13 @@ use requests::{Method, Outcomes, Requests};
 pub struct Meters {
     /// Those of each shard, in order.
     pub shards: Box<[Arc<ShardMeter>]>,
-    /// How long the disk thread took for a round: writes of the meta log, syncs, jobs.
+    /// How long each round, direct sync and list of jobs took.
     pub rounds: Histogram,
     /// Whether the disk thread gets through its round.
     pub disk_progress: Progress,
+    /// The same for the job thread, and for each thread of direct syncs.
+    pub job_progress: Progress,
+    pub sync_progress: [Progress; DIRECT_SYNCS_MAX],
     /// It learns from the durations of syncs.
     pub disk_budget: Arc<DiskBudget>,
     /// `None` while the journal is not in use.
@@ -84,6 +88,8 @@ impl Meters {
             shards: (0..shards).map(|_| Arc::new(shard())).collect(),
             rounds: Histogram::default(),
             disk_progress: Progress::default(),
+            job_progress: Progress::default(),
+            sync_progress: std::array::from_fn(|_| Progress::default()),
             disk_budget: Arc::default(),
             journal: Mutex::default(),
             groups: Arc::default(),

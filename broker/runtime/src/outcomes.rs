@@ -4,11 +4,13 @@
 //! others one by one, with a system call for each wake-up. Here a shard adds all outcomes of its pass, and wakes it once.
 
 use std::collections::VecDeque;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::Receipt;
 use parking_lot::Mutex;
+
+use super::sleepers::Sleeper;
 
 /// The outcome of one batch.
 #[derive(Debug)]
@@ -26,16 +28,16 @@ pub struct Outcomes(Mutex<Queue>);
 struct Queue {
     outcomes: VecDeque<Outcome>,
     /// Set while the connection waits, which it does only if there are no outcomes.
-    waker: Option<Waker>,
+    sleeper: Option<Sleeper>,
 }
 
 impl Outcomes {
-    /// Adds an outcome. If this returns a waker, the caller must wake it after its last outcome.
+    /// Adds an outcome. If this returns a task, the caller must wake it after its last outcome.
     #[must_use]
-    pub fn push(&self, outcome: Outcome) -> Option<Waker> {
+    pub fn push(&self, outcome: Outcome) -> Option<Sleeper> {
         let mut queue = self.0.lock();
         queue.outcomes.push_back(outcome);
-        queue.waker.take()
+        queue.sleeper.take()
     }
 
     /// Exchanges the outcomes for an empty queue, whose memory is used for the next ones.
@@ -50,8 +52,8 @@ impl Outcomes {
         if !queue.outcomes.is_empty() {
             return Poll::Ready(());
         }
-        if !queue.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
-            queue.waker = Some(cx.waker().clone());
+        if !queue.sleeper.as_ref().is_some_and(|sleeper| sleeper.will_wake(cx.waker())) {
+            queue.sleeper = Some(Sleeper::new(cx.waker()));
         }
         Poll::Pending
     }

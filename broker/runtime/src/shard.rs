@@ -7,12 +7,15 @@
 //!   later: round_done  ◀─────────────────────────────────────────────────┘   then flush, effects, take_round again
 //! ```
 //!
-//! One round is at the disk at a time; what later passes write gathers for the next one.
+//! One round is at the disk at a time; what later passes write gathers for the next one. Direct syncs and jobs are taken and
+//! completed in the same way, and run alongside the rounds.
 
 mod adoption;
 mod clean_fetches;
 mod cleaning;
+mod direct_syncs;
 mod indexing;
+mod jobs;
 mod leftovers;
 mod log_restarts;
 mod opening;
@@ -50,7 +53,7 @@ use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
 pub use adoption::Adoption;
 pub use cleaning::CleanStep;
-pub use paced::{PacedSync, PacedSyncDone};
+pub use direct_syncs::{DirectSync, DirectSyncDone};
 pub use reading::LogRead;
 pub use repairs::RepairStep;
 pub use tiering::TierTask;
@@ -151,11 +154,12 @@ pub struct Shard {
     /// What the next round has to do besides the logs' own writes.
     gathering: Round,
     owners: Vec<Owner>,
-    in_flight: Option<InFlight>,
+    in_flight: Option<rounds::InFlight>,
     rounds: u64,
+    direct_syncs: direct_syncs::DirectSyncs,
+    jobs: jobs::JobQueue,
     /// Logs that may have something for the next paced sync.
     paced_due: PartitionSet,
-    paced_in_flight: bool,
     written_ends: WrittenEnds,
     /// Logs that may have something for the next round.
     touched: PartitionSet,
@@ -180,7 +184,7 @@ struct OpenLog {
     meta_round: u64,
     /// The last entry whose sync the state machine has asked for.
     sync_to: Index,
-    stage: paced::Stage,
+    stage: direct_syncs::Stage,
     tail: UncommittedTail,
     write_credit: Arc<WriteCredit>,
     /// Raft configurations that are not durable yet, with the rounds that write them.
@@ -226,7 +230,7 @@ struct Snapshotting {
     cut: Index,
 }
 
-/// What a job of a round belongs to.
+/// What a job belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Log(PartitionId),
@@ -235,17 +239,6 @@ enum Owner {
     Restart(PartitionId),
     Install(PartitionId, u64),
     Nobody,
-}
-
-struct InFlight {
-    number: u64,
-    owners: Vec<Owner>,
-    /// Logs that learn of its end.
-    logs: PartitionSet,
-    /// Paced logs that have no plan in it, and may wait for its meta changes.
-    paced: Vec<PartitionId>,
-    /// Replicas whose creation it records.
-    created: Vec<(PartitionId, ReplicaId)>,
 }
 
 impl Shard {
@@ -273,8 +266,9 @@ impl Shard {
             owners: Vec::new(),
             in_flight: None,
             rounds: 0,
+            direct_syncs: direct_syncs::DirectSyncs::default(),
+            jobs: jobs::JobQueue::default(),
             paced_due: PartitionSet::default(),
-            paced_in_flight: false,
             written_ends: options.written_ends,
             touched: PartitionSet::default(),
             unmarked: PartitionSet::default(),
@@ -383,11 +377,6 @@ impl Shard {
         self.node.has_more()
     }
 
-    /// How many jobs wait for a round, such as logs to create or remove.
-    pub fn waiting_jobs(&self) -> usize {
-        self.gathering.jobs.len()
-    }
-
     /// The next thing that the runtime has to do.
     pub fn next_effect(&mut self) -> Option<ShardEffect> {
         self.effects.pop_front()
@@ -400,7 +389,8 @@ impl Shard {
             && self.gathering.is_empty()
             && self.touched.is_empty()
             && self.paced_due.is_empty()
-            && !self.paced_in_flight
+            && self.direct_syncs.are_done()
+            && self.jobs.is_empty()
     }
 
     /// The last round. It stores the commit indexes, so that the next start begins with what this one published, and the

@@ -1,7 +1,6 @@
 //! The callers that wait for replies of the state machine. Only the shard's thread uses them.
 
 use std::sync::Arc;
-use std::task::Waker;
 
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
@@ -10,7 +9,9 @@ use caudal_broker_node::{Receipt, Reply, Ticket};
 use caudal_broker_state::{GroupReply, Reply as ControlReply};
 use tokio::sync::oneshot;
 
+use super::mailbox::Mailbox;
 use super::outcomes::{Outcome, Outcomes};
+use super::sleepers::{self, Sleeper};
 
 /// The receiver of a reply.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub enum ReplyTo {
 
 impl ReplyTo {
     /// Sends the reply. A caller that has given up, or asked for something else, gets nothing.
-    fn deliver(self, reply: Reply, wakers: &mut Vec<Waker>) {
+    fn deliver(self, reply: Reply, wakers: &mut Vec<Sleeper>) {
         match (self, reply) {
             (ReplyTo::Produce(to), Reply::Produced(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Stream { to, number }, Reply::Produced(result)) => {
@@ -69,7 +70,7 @@ pub struct Tickets {
     slots: Vec<(u32, Slot)>,
     free: Option<u32>,
     /// The producers that have got outcomes, and still sleep.
-    wakers: Vec<Waker>,
+    wakers: Vec<Sleeper>,
 }
 
 impl Tickets {
@@ -113,8 +114,8 @@ impl Tickets {
     }
 
     /// Must be called after the last reply of a pass.
-    pub fn wake_producers(&mut self) {
-        self.wakers.drain(..).for_each(Waker::wake);
+    pub fn wake_producers(&mut self, mailboxes: &[Mailbox]) {
+        sleepers::wake_all(&mut self.wakers, mailboxes);
     }
 }
 

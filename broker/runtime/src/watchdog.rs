@@ -42,12 +42,13 @@ impl Progress {
     }
 }
 
-/// Watches the disk thread and the shards for ever.
+/// Watches the threads that write to the disk and the shards for ever.
 pub async fn watch(meters: &Meters, problems: &Problems) {
     let mut saturation = Saturation::default();
     loop {
         tokio::time::sleep(LOOK).await;
-        let threads = meters.shards.iter().map(|shard| &shard.progress).chain([&meters.disk_progress]);
+        let writers = meters.sync_progress.iter().chain([&meters.disk_progress, &meters.job_progress]);
+        let threads = meters.shards.iter().map(|shard| &shard.progress).chain(writers);
         let stalled = threads.filter(|thread| thread.look()).count();
         let text = (stalled > 0).then(|| {
             let limit = LOOK * STALLED_LOOKS;

@@ -31,7 +31,7 @@ use crate::runtime::{clock_watch, disk};
 pub(super) struct Shards {
     threads: Vec<JoinHandle<()>>,
     /// The disk thread runs as long as this or a copy of it exists.
-    rounds: disk::Rounds,
+    disk: disk::DiskQueues,
     /// It ends last: accepted batches are answered only when other brokers have them.
     peers: PeerThread,
     cleaner: CleanerThread,
@@ -77,16 +77,16 @@ impl Shards {
         let rate = (broker.clock, broker.config.compaction_bytes_per_second);
         let cleaner = CleanerThread::start(&broker.views, Arc::clone(&broker.mailboxes), &life, rate)
             .map_err(ServeError::Thread)?;
-        let (rounds, thread) = disk::start(
+        let (disk, thread) = disk::start(
             (disk, broker.journal.clone()),
-            done,
+            (done, Arc::clone(&broker.mailboxes)),
             Arc::clone(&life),
             (Arc::clone(&broker.meters), broker.clock),
         )
         .map_err(ServeError::Thread)?;
         let handle = Handle::new(inboxes.clone());
         let upkeep = broker.upkeep(handle.clone());
-        let mut shards = Shards { upkeep, threads: vec![thread], rounds, peers, cleaner, life };
+        let mut shards = Shards { upkeep, threads: vec![thread], disk, peers, cleaner, life };
         let contexts = broker.contexts(handle.clone());
         broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views), contexts[0].clone());
         state.set_running(broker.running(handle, &contexts[0]));
@@ -102,7 +102,7 @@ impl Shards {
                 inbox,
                 done,
                 mailboxes: Arc::clone(&broker.mailboxes),
-                rounds: shards.rounds.clone(),
+                disk: shards.disk.clone(),
                 views: Arc::clone(&broker.views),
                 catch_up: Arc::clone(&broker.catch_up),
                 peers: Peers::new(id, Arc::clone(&broker.transport)),
@@ -134,7 +134,7 @@ impl Shards {
 
     /// Waits until all threads have ended.
     pub(super) fn join(self) {
-        drop((self.cleaner, self.rounds));
+        drop((self.cleaner, self.disk));
         for thread in self.threads {
             if thread.join().is_err() {
                 self.life.panicked("a thread");

@@ -21,7 +21,7 @@ const TINY: u64 = 2400;
 const ROOMY: u64 = 16 * 1024;
 
 const APPEND: Step = Append { count: 2, bytes: 150 };
-const APPEND_LARGE: Step = Append { count: 4, bytes: 12_000 };
+const APPEND_LARGE: Step = Append { count: 4, bytes: 28_000 };
 
 const ROUND: &[Step] = &[Plan, Finish];
 const WRITE: &[Step] = &[APPEND, Plan, Finish];

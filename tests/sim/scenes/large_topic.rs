@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use caudal_broker::ids::TopicId;
-use caudal_broker::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE, STATUS_TICKS};
+use caudal_broker::limits::{JOBS_AT_ONCE, LOGS_MADE_AT_ONCE, STATUS_TICKS};
 use caudal_broker::log::{Fs, paths};
 use caudal_broker::node::balancer::limits::SLOTS;
 use caudal_broker::state::{NewTopic, Request};
@@ -58,7 +58,7 @@ fn a_large_topic_is_made_over_several_rounds_and_passes() {
         world.pulse();
     }
     assert_eq!(led(&world), partitions as usize);
-    let made = &world.hosts[0].broker.as_ref().expect("a broker").made;
+    let made = &world.hosts[0].broker.as_ref().expect("a broker").disk_work.made;
     assert!(made.iter().all(|logs| *logs <= LOGS_MADE_AT_ONCE), "{made:?}");
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
 }
@@ -71,9 +71,9 @@ fn the_logs_of_a_large_topic_go_over_several_rounds() {
     let request = Request::DeleteTopics { names: vec!["many".into()], validate_only: false };
     world.ask_control(Waiting::Scene, request);
     world.pulses(10);
-    let removed = &world.hosts[0].broker.as_ref().expect("a broker").removed;
+    let removed = &world.hosts[0].broker.as_ref().expect("a broker").disk_work.removed;
     assert_eq!(removed.iter().sum::<usize>(), PARTITIONS_MANY as usize);
-    assert!(removed.iter().all(|logs| *logs <= LOGS_REMOVED_AT_ONCE), "{removed:?}");
+    assert!(removed.iter().all(|logs| *logs <= JOBS_AT_ONCE), "{removed:?}");
     let fs = &world.hosts[0].fs;
     assert!(!fs.exists(&paths::topic_dir(Path::new(ROOT), topic())).expect("the disk answers"));
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);

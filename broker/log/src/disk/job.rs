@@ -1,11 +1,14 @@
-//! The jobs of a round: work on files that the open logs do not write to.
+//! Jobs: work on files that the open logs do not write to.
 
 use caudal_broker_base::ids::Index;
 
 use super::creation::{NewLog, create};
+use super::preparation::{NextSegment, prepare};
+use super::removed::Removed;
+use super::reserve::Reserve;
 use super::*;
 use crate::limits::LOGS_MADE_AT_ONCE;
-use crate::segment::{self, SegmentHeader};
+use crate::segment::SegmentHeader;
 use crate::snapshot::{self, Snapshot};
 use crate::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
 
@@ -17,33 +20,44 @@ pub(super) fn run_all(
     jobs: Vec<Job>,
 ) -> Result<Vec<JobDone>, Fatal> {
     let mut done = Vec::with_capacity(jobs.len());
-    let mut new = Vec::new();
-    for job in jobs {
-        if let Job::Create { partition, start, producers } = job {
-            new.push(NewLog { partition, start, producers });
-            if new.len() == LOGS_MADE_AT_ONCE {
-                done.append(&mut make(fs, root, removed, &std::mem::take(&mut new))?);
-            }
-        } else {
-            done.append(&mut make(fs, root, removed, &std::mem::take(&mut new))?);
-            done.push(run(fs, root, (reserve, removed), job)?);
+    let mut jobs = jobs.into_iter().peekable();
+    while jobs.peek().is_some() {
+        // Consecutive jobs that create logs or segments share their syncs.
+        let mut logs = Vec::new();
+        while let Some(Job::Create { partition, start, producers }) =
+            jobs.next_if(|job| matches!(job, Job::Create { .. }) && logs.len() < LOGS_MADE_AT_ONCE)
+        {
+            logs.push(NewLog { partition, start, producers });
+        }
+        done.append(&mut create_files(&**fs, root, removed, logs.len(), || create(fs, root, &logs))?);
+
+        let mut segments = Vec::new();
+        while let Some(Job::Prepare { partition, generation, sequence, bytes }) =
+            jobs.next_if(|job| matches!(job, Job::Prepare { .. }))
+        {
+            segments.push(NextSegment { header: SegmentHeader { partition, generation, sequence }, bytes });
+        }
+        done.append(&mut create_files(&**fs, root, removed, segments.len(), || prepare(fs, root, segments))?);
+
+        if let Some(job) = jobs.next_if(|job| !matches!(job, Job::Create { .. })) {
+            done.push(run(&**fs, root, (reserve, removed), job)?);
         }
     }
-    done.append(&mut make(fs, root, removed, &new)?);
     Ok(done)
 }
 
-/// Creates logs, perhaps where others were removed.
-fn make(
-    fs: &Arc<dyn Fs>,
+/// Runs `count` jobs that create files, perhaps where others were removed.
+fn create_files(
+    fs: &dyn Fs,
     root: &Path,
     removed: &mut Removed,
-    logs: &[NewLog],
+    count: usize,
+    create: impl FnOnce() -> Result<Vec<JobDone>, Fatal>,
 ) -> Result<Vec<JobDone>, Fatal> {
-    if logs.is_empty() || settled(&**fs, root, removed)? {
-        return create(fs, root, logs);
+    if count > 0 && settled(fs, root, removed)? {
+        return create();
     }
-    Ok(logs.iter().map(|_| JobDone::NoSpace).collect())
+    Ok((0..count).map(|_| JobDone::NoSpace).collect())
 }
 
 /// Makes sure that removed files cannot come back. `false` if the disk has no room for that.
@@ -56,12 +70,11 @@ fn settled(fs: &dyn Fs, root: &Path, removed: &mut Removed) -> Result<bool, Fata
 }
 
 fn run(
-    shared: &Arc<dyn Fs>,
+    fs: &dyn Fs,
     root: &Path,
     (reserve, removed): (&mut Reserve, &mut Removed),
     job: Job,
 ) -> Result<JobDone, Fatal> {
-    let fs = &**shared;
     let frees = matches!(
         job,
         Job::Remove { .. } | Job::RemoveGeneration { .. } | Job::RemoveLog { .. } | Job::SetAside { .. }
@@ -70,10 +83,7 @@ fn run(
         return Ok(JobDone::NoSpace);
     }
     let (what, partition, done) = match job {
-        Job::Create { partition, start, producers } => {
-            let new = NewLog { partition, start, producers };
-            return Ok(create(shared, root, &[new])?.remove(0));
-        }
+        Job::Create { .. } | Job::Prepare { .. } => unreachable!("invariant: these jobs run together"),
         Job::Producers { partition, start, producers } => {
             let dir = paths::partition_dir(root, partition, start.generation);
             let (path, bytes) = footer::of_producers(&dir, partition, &start, &producers);
@@ -83,11 +93,6 @@ fn run(
         Job::RemoveGeneration { partition, generation } => {
             let dir = paths::partition_dir(root, partition, generation);
             ("old generation", partition, removed.take_dir(fs, &dir))
-        }
-        Job::Prepare { partition, generation, sequence, bytes } => {
-            let dir = paths::partition_dir(root, partition, generation);
-            let header = SegmentHeader { partition, generation, sequence };
-            ("next segment", partition, segment::create(fs, &dir, &header, bytes))
         }
         Job::Snapshot { partition, index, term, data } => {
             let snapshot = Snapshot { index, term, data };

@@ -1,4 +1,4 @@
-//! Removing a file in two parts. The round only renames it into one folder; its disk space is freed later, while other rounds
+//! Removing a file in two parts. A job only renames it into one folder; its disk space is freed later, while rounds
 //! run ([`Removals`](super::Removals)). A disk needs seconds for a large file, and every sync in that time has to wait.
 
 use std::io;

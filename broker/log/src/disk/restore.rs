@@ -1,6 +1,7 @@
 //! Restores an open file that another program has deleted, renamed or replaced, before anything in it is acknowledged.
 //!
-//! Only the disk thread does this. It also removes the broker's own files, so it never mistakes one of those for a lost one.
+//! Only the disk thread does this, for the files of a round. The broker removes a file only after the last round that has it, so
+//! none of those is mistaken for a lost one.
 
 use std::io;
 use std::path::Path;

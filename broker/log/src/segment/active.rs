@@ -296,6 +296,10 @@ impl Active {
         self.copy = None;
     }
 
+    pub(crate) fn has_copy(&self) -> bool {
+        self.copy.is_some()
+    }
+
     /// For a sync that is being planned: the copy of the new frames, and their position. `copies_next` begins another.
     pub(crate) fn take_copy(&mut self, copies_next: bool) -> Option<(u64, Bytes)> {
         let copy = std::mem::replace(&mut self.copy, copies_next.then(Vec::new))?;

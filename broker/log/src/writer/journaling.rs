@@ -37,13 +37,24 @@ impl Log {
         self.journaled = Journaled::BeforeRecovery;
     }
 
+    /// Whether the next plan has a sync that the journal cannot replace.
+    pub fn needs_direct_sync(&self) -> bool {
+        self.needs_sync() && (!self.active.has_copy() || self.needs_release())
+    }
+
+    /// Notes that the journal has replaced the sync of the last plan.
+    pub fn note_journaled(&mut self) {
+        self.small_syncs.journaled();
+    }
+
     pub(super) fn is_journaled(&self) -> bool {
         self.journaled != Journaled::No
     }
 
     pub(super) fn sync_file(&self) -> SyncFile {
         let (file, failed) = (self.active.file.clone(), self.active.sync_failed.clone());
-        SyncFile { partition: self.partition, file, copy: None, failed }
+        let bytes = self.small_syncs.unplanned_bytes();
+        SyncFile { partition: self.partition, file, bytes, copy: None, failed }
     }
 
     /// Adds the sync of the active segment to a round, with a copy of the unsynced bytes if that can stand for them.

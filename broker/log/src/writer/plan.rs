@@ -1,4 +1,6 @@
 //! What a log asks of a round, and what it does when the round is done.
+//!
+//! A log has one plan at a time. Its jobs may outlast the plan, so that no write waits for a file that is needed much later.
 
 use caudal_broker_base::ids::Index;
 
@@ -36,10 +38,16 @@ pub(crate) struct Planned {
     cut: Option<Index>,
     /// The journal releases the log.
     releases: bool,
-    /// The jobs, in order.
-    jobs: Vec<PlannedJob>,
-    /// When the round was planned, in ms.
-    now_ms: i64,
+    /// The truncation removes files, so the plan is done only when its jobs are.
+    removes_files: bool,
+}
+
+/// A job whose result has not arrived.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingJob {
+    kind: PlannedJob,
+    /// When it was planned, in ms.
+    planned_ms: i64,
 }
 
 #[derive(Clone, Copy)]
@@ -74,53 +82,76 @@ impl Log {
     pub fn has_work(&self) -> bool {
         !self.active.is_clean()
             || self.cut.is_some()
-            || (self.start_changed || !self.removals.is_empty()) && !self.lacks_room()
+            || (self.start_changed || !self.removals.is_empty())
+                && !self.lacks_room()
+                && !self.writes_producers()
             || self.wants_seal()
             || (matches!(self.next, Next::None) && self.wants_next(0))
     }
 
-    /// Adds this log's work to the next round. [`Log::round_done`] must be called before the next plan.
+    /// Adds this log's work to the next round. [`Log::plan_done`] must be called before the next plan.
     pub fn plan(&mut self, now_ms: i64, round: &mut Round) {
-        let mut planned = Planned { now_ms, releases: self.plan_release(round), ..Planned::default() };
+        let mut planned = Planned { releases: self.plan_release(round), ..Planned::default() };
         self.plan_mark(now_ms, round);
         if let Some(before) = &self.producers_before {
-            if !before.refused_ms.is_some_and(|at_ms| is_too_soon(at_ms, now_ms)) {
+            if !self.writes_producers() && !before.refused_ms.is_some_and(|at_ms| is_too_soon(at_ms, now_ms))
+            {
                 let (partition, start, producers) = (self.partition, self.start, before.producers.batches());
                 round.jobs.push(Job::Producers { partition, start, producers });
-                planned.jobs.push(PlannedJob::Producers { first: self.start.first_index });
+                self.await_job(PlannedJob::Producers { first: self.start.first_index }, now_ms);
             }
         } else if self.start_changed {
             round.meta.push(self.change(MetaField::Start(self.start)));
             self.start_changed = false;
         }
-        // A segment that waits only to be sealed gets its turn when the round is done.
-        if !self.active.is_clean() || self.wants_seal() {
+        if self.needs_sync() {
             planned.sync = Some((self.active.sequence, self.active.writes(), self.written()));
-            self.small_syncs.planned(now_ms);
             self.plan_sync(round);
+            self.small_syncs.planned(now_ms);
         }
-        self.plan_cut(round, &mut planned);
+        self.plan_cut(now_ms, round, &mut planned);
         if !self.removals.is_empty() && self.producers_before.is_none() {
             let files = std::mem::take(&mut self.removals);
             round.jobs.push(Job::Remove { partition: self.partition, files, lasting: false });
-            planned.jobs.push(PlannedJob::Remove);
+            self.await_job(PlannedJob::Remove, now_ms);
         }
         if self.wants_next(now_ms) {
-            self.plan_next(round, &mut planned);
+            self.plan_next(now_ms, round);
         }
         self.planned = Some(planned);
         self.reserved = 0;
     }
 
-    /// The round of the last plan is done. `jobs` has the results of the jobs that the plan added, in order.
+    /// The last plan is done, and so are all jobs. `jobs` has their results, in order.
     ///
     /// # Errors
     /// A write failed that had waited for the round, or the jobs are not those of the plan.
     pub fn round_done(&mut self, jobs: &[JobDone]) -> Result<(), Fatal> {
-        let planned = self.planned.take().unwrap_or_default();
-        if planned.jobs.len() != jobs.len() {
+        if self.pending_jobs.len() != jobs.len() {
             return Err(self.broken("a round is done that was not planned"));
         }
+        for job in jobs {
+            self.note_job(job)?;
+        }
+        self.plan_done()
+    }
+
+    /// Whether [`Log::plan_done`] must wait for jobs. A truncation may not overwrite entries while files with their successors
+    /// exist.
+    pub fn plan_awaits_jobs(&self) -> bool {
+        self.planned.as_ref().is_some_and(|planned| planned.removes_files) && !self.pending_jobs.is_empty()
+    }
+
+    /// The sync, the release and the meta changes of the last plan are done.
+    ///
+    /// # Errors
+    /// A write failed that had waited for them.
+    ///
+    /// # Panics
+    /// The plan [awaits jobs](Log::plan_awaits_jobs).
+    pub fn plan_done(&mut self) -> Result<(), Fatal> {
+        assert!(!self.plan_awaits_jobs(), "invariant: a truncation follows the removal of its files");
+        let planned = self.planned.take().unwrap_or_default();
         if planned.releases {
             self.journaled = Journaled::No;
         }
@@ -130,27 +161,52 @@ impl Log {
             }
             self.synced = self.synced.max(synced);
         }
-        for (job, done) in planned.jobs.iter().zip(jobs) {
-            match (job, done) {
-                (PlannedJob::Prepare { sequence }, JobDone::Done) => self.take_prepared(*sequence),
-                (PlannedJob::Prepare { .. }, JobDone::NoSpace) => {
-                    self.next = Next::Refused { at_ms: planned.now_ms };
-                }
-                (PlannedJob::Producers { first }, JobDone::Done) if *first == self.start.first_index => {
-                    self.producers_before = None;
-                }
-                (PlannedJob::Producers { .. }, JobDone::NoSpace) => {
-                    if let Some(before) = &mut self.producers_before {
-                        before.refused_ms = Some(planned.now_ms);
-                    }
-                }
-                (PlannedJob::Producers { .. } | PlannedJob::Remove, _) => {}
-            }
-        }
         if planned.cut.is_some() && planned.cut == self.cut.as_ref().map(|cut| cut.from) {
             return self.carry_out_cut();
         }
         self.advance()
+    }
+
+    /// The oldest pending job is done.
+    ///
+    /// # Errors
+    /// A write failed that had waited for it, or no job is pending.
+    pub fn job_done(&mut self, done: &JobDone) -> Result<(), Fatal> {
+        self.note_job(done)?;
+        self.advance()
+    }
+
+    fn note_job(&mut self, done: &JobDone) -> Result<(), Fatal> {
+        let Some(PendingJob { kind, planned_ms }) = self.pending_jobs.pop_front() else {
+            return Err(self.broken("a job is done that was not planned"));
+        };
+        match (kind, done) {
+            (PlannedJob::Prepare { sequence }, JobDone::Done) => self.take_prepared(sequence),
+            (PlannedJob::Prepare { .. }, JobDone::NoSpace) => self.next = Next::Refused { at_ms: planned_ms },
+            (PlannedJob::Producers { first }, JobDone::Done) if first == self.start.first_index => {
+                self.producers_before = None;
+            }
+            (PlannedJob::Producers { .. }, JobDone::NoSpace) => {
+                if let Some(before) = &mut self.producers_before {
+                    before.refused_ms = Some(planned_ms);
+                }
+            }
+            (PlannedJob::Producers { .. } | PlannedJob::Remove, _) => {}
+        }
+        Ok(())
+    }
+
+    fn await_job(&mut self, kind: PlannedJob, planned_ms: i64) {
+        self.pending_jobs.push_back(PendingJob { kind, planned_ms });
+    }
+
+    fn writes_producers(&self) -> bool {
+        self.pending_jobs.iter().any(|job| matches!(job.kind, PlannedJob::Producers { .. }))
+    }
+
+    /// A segment that waits only to be sealed gets its turn when the sync is done.
+    pub(super) fn needs_sync(&self) -> bool {
+        !self.active.is_clean() || self.wants_seal()
     }
 
     /// Writes the last durable mark; by then everything is synced. It also writes the active segment's index file, so that the
@@ -200,7 +256,7 @@ impl Log {
         }
     }
 
-    fn plan_cut(&mut self, round: &mut Round, planned: &mut Planned) {
+    fn plan_cut(&mut self, now_ms: i64, round: &mut Round, planned: &mut Planned) {
         let Some(cut) = &self.cut else { return };
         let (from, index) = (cut.from, cut.from.prev());
         if self.mark.recorded >= from {
@@ -208,10 +264,10 @@ impl Log {
             round.meta.push(self.change(MetaField::LowerDurable { index, term }));
             self.mark.recorded = index;
         }
-        for files in &cut.files {
-            let files = files.clone();
+        planned.removes_files = !cut.files.is_empty();
+        for files in cut.files.clone() {
             round.jobs.push(Job::Remove { partition: self.partition, files, lasting: true });
-            planned.jobs.push(PlannedJob::Remove);
+            self.await_job(PlannedJob::Remove, now_ms);
         }
         planned.cut = Some(from);
     }
@@ -228,7 +284,7 @@ impl Log {
         !asked && due && self.cut.is_none() && !self.lost_end
     }
 
-    fn plan_next(&mut self, round: &mut Round, planned: &mut Planned) {
+    fn plan_next(&mut self, now_ms: i64, round: &mut Round) {
         let sequence = self.active.sequence + 1;
         let limit = self.limit().max(SEGMENT_HEADER_BYTES);
         let first = SEGMENT_FIRST_BYTES.min(limit);
@@ -241,7 +297,7 @@ impl Log {
         };
         let (partition, generation) = (self.partition, self.start.generation);
         round.jobs.push(Job::Prepare { partition, generation, sequence, bytes });
-        planned.jobs.push(PlannedJob::Prepare { sequence });
+        self.await_job(PlannedJob::Prepare { sequence }, now_ms);
         self.next = Next::Preparing;
     }
 }

@@ -22,6 +22,16 @@ impl SmallSyncs {
         *self = SmallSyncs { last_ms: now_ms, bytes: 0, in_a_row };
     }
 
+    /// The size of the frames that no planned sync covers.
+    pub(super) fn unplanned_bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The journal has replaced the last sync. Zeros would be a third copy of each block, and save nothing.
+    pub(super) fn journaled(&mut self) {
+        self.in_a_row = 0;
+    }
+
     /// Whether the next syncs will probably be small and frequent too.
     pub(super) fn are_expected(&self) -> bool {
         self.in_a_row >= SMALL_SYNCS_IN_A_ROW && self.bytes <= SMALL_SYNC_BYTES

@@ -315,6 +315,28 @@ fn a_cut_into_a_sealed_segment_removes_those_behind_it_first_the_newest_first() 
 }
 
 #[test]
+fn only_a_cut_that_removes_files_waits_for_jobs() {
+    let mut rig = Rig::new(SMALL);
+    let mut script = Script::start();
+    rig.append(&script.batches(2));
+    let mut other = Script { term: 7, ..script };
+    rig.append(&script.batches(2));
+    let round = rig.plan();
+    assert!(!round.jobs.is_empty() && !rig.log.plan_awaits_jobs(), "the next segment is needed only later");
+    rig.finish(round);
+    rig.append(&script.batches(5));
+    rig.mark();
+
+    rig.append(&other.batches(1));
+    for _ in rig.plan().jobs {
+        assert!(rig.log.plan_awaits_jobs());
+        rig.log.job_done(&JobDone::Done).unwrap();
+        assert_eq!(rig.log.written(), Index(12), "nothing is overwritten yet");
+    }
+    assert!(!rig.log.plan_awaits_jobs());
+}
+
+#[test]
 fn room_is_taken_ahead_and_grows_by_doubling() {
     let mut rig = Rig::new(BIG);
     let length = |rig: &Rig| std::fs::metadata(rig.segment(1)).unwrap().len();

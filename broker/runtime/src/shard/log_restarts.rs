@@ -1,9 +1,9 @@
 //! Replaces a log by one that begins at a leader's snapshot: it is built beside the old one, and one meta record switches to
 //! it.
 //!
-//! 1. a round creates the new generation's folder, its first segment, its producers, and the state machine's snapshot;
+//! 1. jobs create the new generation's folder, its first segment, its producers, and the state machine's snapshot;
 //! 2. a round writes the meta record that refers to all of it, and syncs it;
-//! 3. the log is opened, and a round removes the old generation.
+//! 3. the log is opened, and a job removes the old generation.
 //!
 //! A crash before the record is durable leaves the old log as it was; after that the new one counts.
 

@@ -245,7 +245,25 @@ impl Shard {
         let Some(open) = self.logs.take_open(&partition) else { return };
         drop((open.tail, open.log));
         self.repairs.remove(&partition);
-        self.open_again(now, partition, open.meta);
+        self.logs.set(partition, LogState::Reopening(Box::new(open.meta)));
+        self.finish_reopening(now, partition);
+    }
+
+    fn finish_reopening(&mut self, now: Now, partition: PartitionId) {
+        if self.logs.reopening_mut(&partition).is_some()
+            && !self.has_pending_work(partition)
+            && let Some(meta) = self.logs.take_reopening(&partition)
+        {
+            self.open_again(now, partition, meta);
+        }
+    }
+
+    /// Recovers the logs that wait to be reopened or taken over, if nothing can change their files any more.
+    pub(super) fn recover_waiting_logs(&mut self, now: Now) {
+        for partition in self.logs.changing() {
+            self.finish_reopening(now, partition);
+            self.continue_take_over(now, partition);
+        }
     }
 
     pub(super) fn delete(&mut self, partition: PartitionId, replica: ReplicaId) {

@@ -3,9 +3,10 @@
 //! ```text
 //!   Absent ──▶ Creating ──▶ Open ──▶ Restarting ──▶ Open       a leader's snapshot replaces the log
 //!   Found ────────────────▶ Open ──▶ TakingOver ──▶ Open       another replica id takes it over
+//!                           Open ──▶ Reopening ───▶ Open       it is recovered again once its jobs are done
 //! ```
 //!
-//! A log that was found or is restarting can be taken over too, and a deletion makes any log absent.
+//! A log that was found, or is restarting or reopening, can be taken over too, and a deletion makes any log absent.
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub(super) enum LogState {
     Open(Box<OpenLog>),
     Restarting(Box<RestartingLog>),
     TakingOver(Box<TakeOver>),
+    Reopening(Box<PartitionMeta>),
 }
 
 /// A log that the meta log has a record of, and that no replica uses: not yet, or because it cannot be opened.
@@ -57,7 +59,7 @@ struct Record {
 #[derive(Default)]
 pub(super) struct Records {
     all: PartitionMap<Record>,
-    /// Invariant: these are the logs that are being created, restarted or taken over. Each round looks at them.
+    /// Invariant: these are the logs that are being created, restarted, reopened or taken over. Each round looks at them.
     changing: PartitionSet,
 }
 
@@ -74,6 +76,7 @@ impl LogState {
             LogState::Open(open) => Some(ReplicaId(open.meta.replica_id)),
             LogState::Restarting(restarting) => Some(restarting.replica()),
             LogState::TakingOver(taking_over) => Some(taking_over.replica()),
+            LogState::Reopening(meta) => Some(ReplicaId(meta.replica_id)),
         }
     }
 }
@@ -101,6 +104,7 @@ impl Records {
         Creating: Creating, creating_mut, take_creating;
         Restarting: RestartingLog, restarting_mut, take_restarting;
         TakingOver: TakeOver, taking_over_mut, take_taking_over;
+        Reopening: PartitionMeta, reopening_mut, take_reopening;
     }
 
     pub(super) fn state(&self, partition: &PartitionId) -> &LogState {
@@ -110,7 +114,10 @@ impl Records {
     /// Returns the state before.
     pub(super) fn set(&mut self, partition: PartitionId, state: LogState) -> LogState {
         match state {
-            LogState::Creating(_) | LogState::Restarting(_) | LogState::TakingOver(_) => {
+            LogState::Creating(_)
+            | LogState::Restarting(_)
+            | LogState::TakingOver(_)
+            | LogState::Reopening(_) => {
                 self.changing.insert(partition);
             }
             LogState::Absent | LogState::Found(_) | LogState::Open(_) => self.changing.remove(&partition),
@@ -141,7 +148,7 @@ impl Records {
         })
     }
 
-    /// The logs that are being created, restarted or taken over.
+    /// The logs that are being created, restarted, reopened or taken over.
     pub(super) fn changing(&self) -> Vec<PartitionId> {
         self.changing.iter().collect()
     }

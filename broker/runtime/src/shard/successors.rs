@@ -71,24 +71,24 @@ impl Shard {
         let open = self.logs.take_open(&partition).map(|open| open.meta);
         let closed = self.logs.take_found(&partition).map(|found| found.meta);
         let moving = self.logs.take_restarting(&partition).map(|restarting| restarting.into_meta(partition));
-        let Some(meta) = open.or(closed).or(moving) else { return };
+        let reopening = self.logs.take_reopening(&partition);
+        let Some(meta) = open.or(closed).or(moving).or(reopening) else { return };
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
         self.repairs.remove(&partition);
         let taking_over = TakeOver { successor, adopted, meta, recorded: None };
         self.logs.set(partition, LogState::TakingOver(Box::new(taking_over)));
-        if self.in_flight.is_none() {
-            self.take_over_all(now);
-        }
+        self.continue_take_over(now, partition);
     }
 
-    /// Reads logs that are to be taken over. Only while no round is at the disk, since that might still change their files.
-    pub(super) fn take_over_all(&mut self, now: Now) {
-        for partition in self.logs.changing() {
-            if let Err(why) = self.record_successor(now, partition) {
-                self.logs.take_taking_over(&partition);
-                self.log_event(now, partition, LogEvent::OpenFailed(why));
-            }
+    /// Reads a log that is to be taken over, unless a round or a job might still change its files.
+    pub(super) fn continue_take_over(&mut self, now: Now, partition: PartitionId) {
+        if self.logs.taking_over_mut(&partition).is_none() || self.has_pending_work(partition) {
+            return;
+        }
+        if let Err(why) = self.record_successor(now, partition) {
+            self.logs.take_taking_over(&partition);
+            self.log_event(now, partition, LogEvent::OpenFailed(why));
         }
     }
 

@@ -50,23 +50,26 @@ fn the_mark_is_synced_once_a_second_and_only_if_it_has_changed() {
 }
 
 #[test]
-fn large_batches_and_single_logs_are_written_once() {
+fn large_batches_are_written_once() {
     let mut world = World::journaling(0, ROOMY);
     let before = world.stats().live_bytes;
     assert!(world.syncs_segment(&[&[APPEND_LARGE], ROUND]));
     assert!(world.stats().live_bytes - before < 1000, "only the neighbors are journaled");
+}
+
+#[test]
+fn a_single_log_is_journaled_too() {
+    let mut world = World::journaling(0, ROOMY);
     world.play(&[SWITCH, CHECKPOINT, &[Busy { neighbors: 0 }]]);
-    assert_eq!(world.syncs(&[WRITE; 3]).len(), 3);
-    assert_eq!(world.stats().live_bytes, 0);
+    assert!(!world.syncs_segment(&[WRITE; 3]));
+    assert!(world.is_journaled());
+    world.run(&Crash { power: true });
 }
 
 #[test]
 fn a_small_write_does_not_stand_for_a_large_one_before_it() {
-    // A write that makes the file grow is synced anyway, and not all of these do.
-    for earlier in 0..4 {
-        let grown = [&[APPEND_LARGE], ROUND].repeat(earlier);
-        assert_survives_power_cut(&[&grown[..], &[&[APPEND_LARGE], WRITE]].concat());
-    }
+    // A write that makes the file grow is synced anyway, so the space is reserved first.
+    assert_survives_power_cut(&[&[Reserve { bytes: 150_000 }], WRITE, &[APPEND_LARGE], WRITE]);
 }
 
 #[test]

@@ -47,7 +47,7 @@ impl BusyMove {
             if self.ticks.is_multiple_of(self.sync_ticks) {
                 let now = world.now_at(self.target);
                 let broker = world.hosts[self.target].broker.as_mut().expect("a broker");
-                broker.sync(now, true).expect("a healthy disk");
+                broker.sync(now, crate::disk_work::Part::ALL).expect("a healthy disk");
             }
             let mut writer = Writer::new(99, 0, false, Acks::All);
             for _ in 0..self.batches_per_tick {

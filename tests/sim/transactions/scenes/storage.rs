@@ -125,8 +125,8 @@ fn the_cleaner_drops_aborted_records_and_markers_and_stops_at_an_open_transactio
     let mut session = cluster.session_with_timeout("a", Style::New, 600_000);
     // Three records with the same key: committed, aborted and open.
     for commit in [Some(true), Some(false), None] {
-        // The cleaner takes whole segments.
-        cluster.pulses(15);
+        // The cleaner takes whole segments. Each is sealed by the first check, once a second, after it is a second old.
+        cluster.pulses(25);
         let batch = cluster.batch(&mut session, partition(), &[Some(1)]);
         cluster.call(&session, &batch).expect("an acknowledgement");
         commit.map(|commit| cluster.end(&mut session, commit));

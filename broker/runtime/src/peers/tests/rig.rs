@@ -183,7 +183,7 @@ impl Broker {
                 tokio::spawn(incoming.read(Arc::clone(&self.transport)));
                 None
             }
-            Mail::Message(_) | Mail::Input(_) | Mail::Wake(_) => None,
+            Mail::Message(_) | Mail::Input(_) | Mail::Disk(_) | Mail::Wake(_) | Mail::WakeTasks(_) => None,
         };
         self.mailboxes[shard].take().into_iter().filter_map(told).collect()
     }
