@@ -19,6 +19,13 @@ const SMALL_STEP_BYTES: u64 = 96 * 1024;
 /// That takes this many writes, or up to twice as many, so that equally busy files are not all due at once.
 const SMALL_STEP_WRITES: u64 = 20;
 
+/// A few medium writes are journaled too. If their writeback were left to the checkpoint, it would come in bursts above the
+/// volume's bandwidth.
+const MEDIUM_STEP_BYTES: u64 = 128 * 1024;
+
+/// The largest mean size of such writes.
+const MEDIUM_WRITE_BYTES_MAX: u64 = 32 * 1024;
+
 /// Further hints are dropped.
 const WAITING_MAX: usize = 64;
 
@@ -60,7 +67,10 @@ impl Writeback {
         let bytes = self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let writes = self.writes.fetch_add(1, Ordering::Relaxed) + 1;
         let are_many = writes >= SMALL_STEP_WRITES + stagger % SMALL_STEP_WRITES;
-        bytes >= if are_many { SMALL_STEP_BYTES } else { STEP_BYTES }
+        let are_medium = bytes <= writes * MEDIUM_WRITE_BYTES_MAX;
+        bytes >= STEP_BYTES
+            || are_many && bytes >= SMALL_STEP_BYTES
+            || are_medium && bytes >= MEDIUM_STEP_BYTES
     }
 }
 
@@ -71,7 +81,9 @@ mod tests {
     #[test]
     fn many_small_writes_start_writeback_early_and_at_different_times() {
         let writeback = Writeback::default();
-        for (kib, stagger, writes) in [(1024, 0, 4), (8, 0, 20), (8, 27, 27), (1, 0, 96)] {
+        for (kib, stagger, writes) in
+            [(1024, 0, 4), (64, 0, 20), (64, 27, 27), (16, 0, 8), (4, 27, 27), (1, 0, 96)]
+        {
             writeback.reset();
             assert_eq!((1..10_000).find(|_| writeback.count(kib * 1024, stagger)), Some(writes));
         }
