@@ -100,6 +100,9 @@ pub const JOURNAL_TINY_WRITE_BYTES: u64 = 8 * 1024;
 /// The most that one round journals, whatever its budget. A replay corrects flipped bits in blocks of up to twice this size.
 pub const JOURNAL_BLOCK_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
+/// The journal writes no zeros ahead of a block of this size. They would save few operations, and take bandwidth that is scarce then.
+pub const JOURNAL_LARGE_BLOCK_BYTES: u64 = 64 * 1024;
+
 /// The largest size of each of the journal's two files. Larger ones mean fewer checkpoints, and a longer replay.
 pub const JOURNAL_FILE_BYTES: u64 = 32 * 1024 * 1024;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::JournalConfig;
 use super::block::{Block, Epoch, HEADER_BYTES};
 use super::mark::{self, Mark, Synced, slot};
-use crate::limits::{JOURNAL_MARK_MS, JOURNAL_MARK_SHARED_MS, ZEROS_AHEAD_BYTES};
+use crate::limits::{JOURNAL_LARGE_BLOCK_BYTES, JOURNAL_MARK_MS, JOURNAL_MARK_SHARED_MS, ZEROS_AHEAD_BYTES};
 use crate::meta::{open_or_create, with_room};
 use crate::{Fatal, File, Fs, is_no_space, paths};
 
@@ -118,7 +118,10 @@ impl Files {
         let current = *self.current.get_or_insert(InUse { epoch, end: 0, keeps_space: false });
         let (slot, end) = (slot(sequence), current.end + block.bytes());
         let bytes = [IoSlice::new(block.finish(epoch, current.end))];
-        match self.grow(slot, end).and_then(|()| self.files[slot].write_at(&bytes, current.end)) {
+        match self
+            .grow(slot, end, bytes[0].len() as u64)
+            .and_then(|()| self.files[slot].write_at(&bytes, current.end))
+        {
             Err(error) if is_no_space(&error) => return Ok(None),
             written => written.map_err(failed("write"))?,
         }
@@ -207,12 +210,13 @@ impl Files {
     }
 
     /// Writes zeros ahead, so that most syncs change no metadata of the file system (ADR 14).
-    fn grow(&mut self, slot: usize, end: u64) -> io::Result<()> {
+    fn grow(&mut self, slot: usize, end: u64, block_bytes: u64) -> io::Result<()> {
         let (file, length) = (&self.files[slot], &mut self.lengths[slot]);
         if end <= *length {
             return Ok(());
         }
-        let grown = end.next_multiple_of(ZEROS_AHEAD_BYTES as u64).min(self.config.file_bytes).max(end);
+        let step = if block_bytes < JOURNAL_LARGE_BLOCK_BYTES { ZEROS_AHEAD_BYTES as u64 } else { 1 };
+        let grown = end.next_multiple_of(step).min(self.config.file_bytes).max(end);
         file.allocate(grown)?;
         while *length < grown {
             let step = (grown - *length).min(ZEROS.len() as u64);
