@@ -30,8 +30,9 @@ pub(super) fn write(
     let sizes = Sizes::new(sizing);
     budget("incomplete_requests", partial, sizes.requests.broker.min(shards * sizes.incomplete_per_shard), 1);
     let outstanding = meters.shards.iter().map(|shard| shard.stalls.unread.bytes()).sum();
-    let connections = meters.shards.iter().map(|shard| shard.connections.load(Relaxed)).sum();
-    budget("responses", outstanding, limits::RESPONSE_BYTES_MAX, connections);
+    let connections: usize = meters.shards.iter().map(|shard| shard.connections.load(Relaxed)).sum();
+    let responses_max = sizes.responses.broker + sizes.response_reserve.broker;
+    budget("responses", outstanding, responses_max.min(connections * limits::RESPONSE_BYTES_MAX), 1);
     let backlogs: Vec<_> = broker.mailboxes.iter().map(|mailbox| mailbox.backlog()).collect();
     let lying = backlogs.iter().map(|backlog| backlog.bytes).sum();
     budget("peer_backlog", lying, sizing.peer_backlog_bytes(), shards);
