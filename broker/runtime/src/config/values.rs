@@ -106,6 +106,9 @@ pub(super) fn is_host_name(host: &str) -> bool {
 /// A size within a range of whole MiB.
 pub(super) fn size_in(text: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
     let bytes = super::parse_size(text).ok().filter(|bytes| range.contains(bytes));
-    bytes
-        .ok_or_else(|| format!("expected a size from {}MiB to {}MiB", range.start() >> 20, range.end() >> 20))
+    let least = range.start() >> 20;
+    let most = range.end() >> 20;
+    bytes.ok_or_else(|| {
+        format!("expected a size from {least}MiB to {most}MiB, as a whole number of bytes, KiB, MiB or GiB")
+    })
 }
