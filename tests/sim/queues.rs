@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use crate::{Plan, number, seeds};
 
-const ALONE: Plan = Plan { brokers: 1, first_seed: 0, seeds: (6, 48), steps: 800 };
+const ALONE: Plan = Plan { brokers: 1, first_seed: 0, seeds: (8, 48), steps: 800 };
 const THREE: Plan = Plan { brokers: 3, first_seed: 0, seeds: (6, 48), steps: 1000 };
 const FIVE: Plan = Plan { brokers: 5, first_seed: 0, seeds: (2, 12), steps: 1000 };
 
