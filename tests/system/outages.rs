@@ -23,6 +23,10 @@ fn unavailable_partitions_are_told_from_a_broker_that_is_merely_down() {
     let lost = cluster.leader("sole", 0);
     let mut lost = cluster.brokers.remove(lost);
     let (node, survivor) = (lost.node(), &cluster.brokers[0]);
+    // A broker that dies after only one of the others has had its first probe looks like a broken link for a second.
+    wait::until("the brokers have exchanged several probes", || {
+        wait::that(scrape(&lost)["caudal_uptime_seconds"], |seconds| *seconds >= 4.0)
+    });
     lost.kill().unwrap();
 
     let health =
