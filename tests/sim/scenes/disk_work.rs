@@ -137,11 +137,18 @@ fn the_sync_of_a_closed_log_does_not_count_for_its_successor() {
     assert!(world.write_bytes(partition, LARGE));
     assert_eq!(world.disk_work(follower).direct_syncs(), 2);
 
+    let before = world.probe(follower, partition).expect("a replica");
+    assert!(before.persisted < before.last, "{before:?}");
     let now = world.now;
     world.hosts[follower].broker.as_mut().expect("a broker").run_oldest_sync(now).expect("a disk that works");
-    world.pass_unsynced(follower);
-    let probe = world.probe(follower, partition).expect("a replica");
-    assert!(probe.persisted < probe.last, "{probe:?}");
+    // The rest of a plan may need a round before its entries count.
+    world.pulses(2);
+    assert_eq!(world.probe(follower, partition).expect("a replica").persisted, before.persisted);
+    assert_eq!(world.disk_work(follower).direct_syncs(), 1);
+
+    world.disk_work(follower).direct_syncs_hang = false;
+    world.pulses(2);
+    assert_eq!(world.probe(follower, partition).expect("a replica").persisted, before.last);
 }
 
 #[test]
