@@ -2,6 +2,7 @@
 
 import os
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from google.api_core import exceptions, retry
@@ -11,6 +12,7 @@ from google.cloud.pubsub_v1.subscriber.scheduler import ThreadScheduler
 NAME, ENDPOINT = sys.argv[1:]
 # Shorter than the defaults, with which a kill can delay a message by a minute.
 LEASES = pubsub.types.FlowControl(min_duration_per_lease_extension=10, max_duration_per_lease_extension=10)
+HELD_SECONDS = 5
 RETRY = retry.Retry(retry.if_exception_type(exceptions.ServiceUnavailable, exceptions.Unknown, exceptions.Cancelled), initial=0.1, maximum=1)
 
 options = {"api_endpoint": ENDPOINT}
@@ -47,6 +49,9 @@ def subscribe(name):
     def receive(message):
         data = message.data.decode()
         fields = name, message.message_id, message.ordering_key, data, message.attributes.get("copy", "")
+        # While its broker is down, the library keeps the later messages of a key, and runs their callbacks even after their leases.
+        if time.time() - message._received_timestamp > HELD_SECONDS:
+            report("held", *fields[:2])
         if data.endswith("!") and data not in nacked:
             nacked.add(data)
             report("nack", *fields)

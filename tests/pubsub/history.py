@@ -22,6 +22,8 @@ class History:
         # Message ids, by subscription.
         self.acked, self.confirmed = defaultdict(set), defaultdict(set)
         self.highest = Counter()
+        # (driver, subscription, id) of deliveries that waited in a client, so the broker may have sent them before a confirmation.
+        self.held = set()
 
     def add(self, line):
         driver, kind, name, *fields = line.split()
@@ -33,12 +35,18 @@ class History:
             case "ack" | "nack", [message, key, data, attribute]:
                 self._identify(message, data)
                 self._deliver(name, message, key, data, attribute)
+                if (driver, name, message) in self.held:
+                    self.held.remove((driver, name, message))
+                elif "once" in name and message in self.confirmed[name]:
+                    self.violations.append(f"{name}: {message} was redelivered after its confirmed acknowledgement")
                 if kind == "ack":
                     self.acked[name].add(message)
             case "confirmed", [message]:
                 if "once" in name and message in self.confirmed[name]:
                     self.violations.append(f"{name}: two acknowledgements of {message} were confirmed")
                 self.confirmed[name].add(message)
+            case "held", [message]:
+                self.held.add((driver, name, message))
             case "created", []:
                 pass
             case _:
@@ -52,8 +60,6 @@ class History:
         number = int(data.partition(":")[2].removesuffix(NACK))
         if not data == attribute == data_of(key, number):
             self.violations.append(f"{subscription}: {message} was altered: key {key}, data {data}, attribute {attribute}")
-        if "once" in subscription and message in self.confirmed[subscription]:
-            self.violations.append(f"{subscription}: {message} was redelivered after its confirmed acknowledgement")
         highest = self.highest[subscription, key]
         if "ordered" in subscription and number > highest + 1:
             self.violations.append(f"{subscription}: {data} was delivered before number {highest + 1}")

@@ -8,6 +8,7 @@ standard input, and writes events, each preceded by its name:
     publish TOPIC KEY DATA             published TOPIC ID DATA  (the attribute "copy" repeats the data)
     subscribe SUBSCRIPTION             ack|nack SUBSCRIPTION ID KEY DATA COPY, before it does so
                                        confirmed SUBSCRIPTION ID, when an acknowledgement has succeeded
+                                       held SUBSCRIPTION ID, before ack or nack, if the library received it half a lease ago
     any command                        failed TOPIC|SUBSCRIPTION ERROR, also when a subscriber stops
 
 All drivers append to one file with one write per event, so the file has the events in the order in which they happened.

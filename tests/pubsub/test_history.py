@@ -17,6 +17,7 @@ def history_of(*events):
     [
         ("before number 1", ["ack ordered 2 k k:2 k:2", "ack ordered 1 k k:1 k:1"]),
         ("redelivered", ["ack once 1 k k:1 k:1", "confirmed once 1", "ack once 1 k k:1 k:1"]),
+        ("redelivered", ["confirmed once 1", "held once 1", "ack once 1 k k:1 k:1", "ack once 1 k k:1 k:1"]),
         ("two acknowledgements", ["confirmed once 1", "confirmed once 1"]),
         ("belongs to both", ["published topic 1 k:1", "ack plain 1 k k:2 k:2"]),
         ("altered", ["ack plain 1 other k:1 k:1"]),
