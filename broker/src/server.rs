@@ -219,7 +219,8 @@ fn run_boxed(
     on_ready: Box<dyn FnOnce(Ready) + '_>,
 ) -> Result<(), ServeError> {
     let resources = Resources::find(&config);
-    let (sizing, shards) = (resources.sizing, resources.sizing.shards);
+    let sizing = resources.sizing;
+    let shards = resources.sizing.shards;
     let mut folder = open_folder(&config)?;
     let ports = Ports::bind(&config, shards)?;
     let (connections, replica_limit) = resources.derive_limits(&ports);

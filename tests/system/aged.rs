@@ -47,8 +47,11 @@ fn bytes_read(broker: &Broker) -> u64 {
 #[test]
 fn a_broker_runs_and_reopens_more_segments_than_it_has_descriptors() {
     // This limit allows 144 replicas, 17 of them internal. The file cache has 100 descriptors of its own, and 32 may be closing.
-    let (limit, partitions, rolls) = (Cli::offline().with_ulimit("-n 800"), 120, 7);
-    let (logs, open_max) = (partitions + 17, 144 + 100 + 32);
+    let limit = Cli::offline().with_ulimit("-n 800");
+    let partitions = 120;
+    let rolls = 7;
+    let logs = partitions + 17;
+    let open_max = 144 + 100 + 32;
     let mut broker = Fixture::new().launcher(limit).topic(format!("t -p {partitions}")).broker();
     roll(&broker, partitions, rolls);
     assert!(open_segments(&broker) <= open_max, "{} after the rolls", open_segments(&broker));

@@ -63,7 +63,8 @@ struct Turn<'a> {
 impl CatchUpReader {
     /// Nothing is read yet.
     pub fn new(readers: Readers, clock: Clock, reads_at_once: usize) -> CatchUpReader {
-        let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(reads_at_once)));
+        let rate = Mutex::default();
+        let room = Arc::new(Semaphore::new(reads_at_once));
         let (moves, leader_rate, throttled) = Default::default();
         CatchUpReader { readers, clock, rate, moves, leader_rate, throttled, room }
     }

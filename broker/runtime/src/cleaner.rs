@@ -101,7 +101,8 @@ impl CleanerThread {
         let key_map = KeyMapConfig { bytes: views.sizing.key_map_bytes(), secret };
         let mut started = CleanerThread { views: Arc::clone(views), threads: Vec::new() };
         for number in 0..views.sizing.cleaners() {
-            let (views, mailboxes) = (Arc::clone(views), Arc::clone(&mailboxes));
+            let views = Arc::clone(views);
+            let mailboxes = Arc::clone(&mailboxes);
             let worker = Worker { number, views, mailboxes, clock, bytes_per_second, key_map };
             let needed = life.needs("the cleaner thread");
             let thread = std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {

@@ -88,7 +88,9 @@ impl PartitionCopy {
 
     async fn attempt(&mut self) -> Result<Outcome, Error> {
         let mut importer = self.resume().await?;
-        let (mut offset, mut leader_epoch, mut idle_polls) = (importer.end(), None, 0);
+        let mut offset = importer.end();
+        let mut leader_epoch = None;
+        let mut idle_polls = 0;
         let mut pending = VecDeque::new();
         while self.until.is_none_or(|until| offset < until) {
             let requested_ms = self.migration.now_ms();

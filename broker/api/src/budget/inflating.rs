@@ -80,7 +80,9 @@ mod tests {
         let closed = gate.write().await;
         let mut jobs = JoinSet::new();
         for client in (0..clients).cycle().take(200) {
-            let (inflating, started, gate) = (inflating.clone(), Arc::clone(&started), Arc::clone(&gate));
+            let inflating = inflating.clone();
+            let started = Arc::clone(&started);
+            let gate = Arc::clone(&gate);
             let work = move || {
                 started.add_permits(1);
                 drop(gate.blocking_read());

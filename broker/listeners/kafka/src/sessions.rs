@@ -51,7 +51,8 @@ impl FetchSession {
     }
 
     pub(super) fn report_usage(&self, context: &RequestContext) {
-        let (used, limit) = (Arc::clone(&self.partitions), self.partitions_max as u64);
+        let used = Arc::clone(&self.partitions);
+        let limit = self.partitions_max as u64;
         context.report_usage(move || vec![PARTITIONS.usage(used.load(Ordering::Relaxed) as u64, limit)]);
     }
 

@@ -114,7 +114,8 @@ impl Shard {
         for partition in self.logs.changing() {
             let Some(creating) = self.logs.creating_mut(&partition).filter(|it| it.no_room) else { continue };
             creating.no_room = false;
-            let (replica, start) = (creating.replica, creating.start);
+            let replica = creating.replica;
+            let start = creating.start;
             self.job(
                 Owner::Create(partition, replica),
                 Job::Create { partition, start, producers: Vec::new() },

@@ -12,7 +12,8 @@ pub(crate) fn round_trip(tcp: &TcpStream) -> io::Result<Duration> {
     // SAFETY: the struct has only integers, for which zero is valid.
     let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
     let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
-    let (socket, buffer) = (tcp.as_raw_fd(), (&raw mut info).cast());
+    let socket = tcp.as_raw_fd();
+    let buffer = (&raw mut info).cast();
     // SAFETY: the socket is open, and the kernel writes at most `length` bytes to the buffer.
     let result =
         unsafe { libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, buffer, &raw mut length) };
