@@ -51,5 +51,6 @@ extraVolumeMounts: []
 
 # Credentials for tiered storage: environment variables, such as [{secretRef: {name: bucket}}], or an existing service
 # account with a workload identity. Do not put them in `settings`, which are visible in the pod's arguments.
+# On GKE, a workload identity also needs the setting `remote.options: CAUDAL_INSTANCE_CREDENTIALS=true`.
 envFrom: []
 serviceAccountName: ""
