@@ -36,6 +36,7 @@ mod reader;
 mod recovery;
 mod repair;
 pub mod retention;
+mod rewind;
 #[cfg(test)]
 mod rig;
 mod round;

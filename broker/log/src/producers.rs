@@ -200,6 +200,29 @@ impl ProducerFold {
         before
     }
 
+    /// A copy without the batches from an index on. `None` if a producer would be left with fewer batches than it needs, because
+    /// the removed ones have displaced them.
+    pub(super) fn rewound(&self, from: Index) -> Option<ProducerFold> {
+        let mut producers = BTreeMap::new();
+        for (id, batches) in &self.producers {
+            let kept = batches.partition_point(|batch| batch.index < from);
+            if kept == batches.len() {
+                producers.insert(*id, Arc::clone(batches));
+                continue;
+            }
+            // No batch before the first of an epoch can be retried. Without that one, the earlier epoch would matter again.
+            let oldest = batches.front()?;
+            let begins_epoch = oldest.first_sequence == 0 && !oldest.is_marker();
+            let is_new = begins_epoch && oldest.epoch == 0 && oldest.marker.is_none();
+            if kept >= PRODUCER_BATCHES_REMEMBERED || begins_epoch && kept > 0 {
+                producers.insert(*id, Arc::new(batches.range(..kept).copied().collect()));
+            } else if !is_new {
+                return None;
+            }
+        }
+        Some(ProducerFold { producers })
+    }
+
     /// Whether there is none.
     pub(super) fn is_empty(&self) -> bool {
         self.producers.is_empty()

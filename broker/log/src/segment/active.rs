@@ -16,6 +16,7 @@ use crate::gather::Gather;
 use crate::limits::{JOURNAL_WRITE_BYTES_MAX, SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
+use crate::rewind::rewind;
 use crate::scan::{ScanError, scan};
 use crate::{Entry, FRAME_HEADER_BYTES, File, Tip, is_no_space};
 
@@ -244,8 +245,11 @@ impl Active {
         }
     }
 
-    /// Reads the frames before index `from` again.
+    /// The frames before index `from`. If necessary, it reads all of them again.
     pub(crate) fn contents_before(&self, from: Index) -> Result<Contents, ScanError> {
+        if let Some(contents) = rewind(&self.file, &self.contents, from) {
+            return Ok(contents);
+        }
         let mut contents = Contents::empty(self.contents.base, self.base_producers.clone());
         let mut pages = Pages::new(self.file.clone(), From::Cache)?;
         scan(&mut pages, &mut contents, from.prev(), Some(from))?;

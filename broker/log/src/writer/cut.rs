@@ -15,6 +15,7 @@ use super::roll::Next;
 use crate::contents::Contents;
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
+use crate::rewind::rewind;
 use crate::scan::{ScanError, scan};
 use crate::segment::{Active, Sealed, SegmentHeader};
 use crate::shared::Segments;
@@ -154,6 +155,10 @@ impl Log {
             }
         };
         let producers = producers.or_else(before_first).unwrap_or_default();
+        let whole = sealed.footer(&*self.fs, &self.dir);
+        if let Some(contents) = whole.and_then(|whole| rewind(&file, &whole, from)) {
+            return Ok(Reopened { sealed, file, contents, producers });
+        }
         let mut contents = Contents::empty(sealed.base, producers.clone());
         let mut pages = Pages::new(file.clone(), From::Cache)?;
         scan(&mut pages, &mut contents, from.prev(), Some(from))?;
