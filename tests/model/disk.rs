@@ -316,7 +316,7 @@ fn what_was_written_into_the_reserve_outlives_a_power_cut() {
         disk.sweep().and_then(|()| disk.run(vec![create(0)])).expect("there is room");
         fs.set_quota(Some(fs.used()));
         let (partition, start) = (partition(0), LogStart::genesis(partition(0), Index(11), Term(5)));
-        let done = disk.run(vec![job(Job::Producers { partition, start, producers: Vec::new() })]);
+        let done = disk.run(vec![job(Job::Producers { partition, start, producers: Default::default() })]);
         assert!(matches!(done.expect("a full disk is no end")[0].jobs[..], [JobDone::Done]));
         fs.crash(Crash::PowerDies);
         let file = paths::index_path(&paths::partition_dir(root(), partition, 1), 0);

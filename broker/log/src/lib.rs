@@ -10,6 +10,7 @@ mod contents;
 mod damage;
 mod deleted;
 mod disk;
+mod earlier_producers;
 mod entry;
 mod fatal;
 mod folder;
@@ -59,6 +60,7 @@ pub use clean::{
 };
 pub use damage::{Hole, OffsetRange};
 pub use disk::{Disk, JobRunner, Left, RemovalError, Removals, sync_files};
+pub use earlier_producers::EarlierProducers;
 pub use entry::{Entry, EntryEnd, Kind};
 pub use fatal::{Fatal, is_no_space};
 pub use folder::{Folder, FolderError, Home, Identity, LockFile, raise_format};

@@ -18,7 +18,9 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use parking_lot::Mutex;
 
-use super::{Fatal, File, Head, IndexJob, Location, MetaChange, ProducerFrame, SegmentHeader};
+use super::{
+    EarlierProducers, Fatal, File, Head, IndexJob, Location, MetaChange, ProducerFrame, SegmentHeader,
+};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -121,7 +123,7 @@ pub enum Job {
         /// Where the log will begin.
         start: LogStart,
         /// The producers before that.
-        producers: Vec<ProducerFrame>,
+        producers: EarlierProducers,
     },
     /// Writes and syncs index files. The durable mark that covers them must have been synced.
     Index(IndexJob),

@@ -86,6 +86,7 @@ fn run(
         Job::Create { .. } | Job::Prepare { .. } => unreachable!("invariant: these jobs run together"),
         Job::Producers { partition, start, producers } => {
             let dir = paths::partition_dir(root, partition, start.generation);
+            let producers = producers.read(fs, &dir).batches();
             let (path, bytes) = footer::of_producers(&dir, partition, &start, &producers);
             ("producers", partition, reserve.write(fs, &path, &bytes))
         }

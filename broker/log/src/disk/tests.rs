@@ -404,7 +404,12 @@ fn what_a_full_disk_has_no_room_for_is_written_into_the_reserve() {
     std::fs::write(&reserve, b"a part").unwrap();
     setup.disk.sweep().unwrap();
     assert_eq!(std::fs::metadata(&reserve).unwrap().len(), RESERVE_BYTES);
-    let write = || job(Job::Producers { partition: partition(0), start: start(0), producers: producers() });
+    let mut earlier = crate::EarlierProducers::default();
+    for batch in producers() {
+        earlier.remembered.push(batch);
+    }
+    let write =
+        || job(Job::Producers { partition: partition(0), start: start(0), producers: earlier.clone() });
     let remove = || job(Job::Remove { partition: partition(0), files: Vec::new(), lasting: false });
     let dir = paths::partition_dir(setup.dir.path(), partition(0), 1);
     for _ in 0..2 {

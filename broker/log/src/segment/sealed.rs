@@ -25,6 +25,8 @@ pub(crate) struct Sealed {
     /// The position after its last frame.
     pub(crate) end: u64,
     pub(crate) sparse_ranges: SparseRanges,
+    /// Whether its index file names any producer.
+    pub(crate) has_producers: bool,
 }
 
 /// A sealed segment whose file is open and mapped, with its indexes.
@@ -44,6 +46,7 @@ impl Sealed {
             tip: contents.tip,
             end: contents.end,
             sparse_ranges: contents.indexes.sparse_ranges(),
+            has_producers: !contents.producers.is_empty(),
         }
     }
 

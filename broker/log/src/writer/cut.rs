@@ -148,7 +148,7 @@ impl Log {
             });
         }
         let before_first = || match &self.producers_before {
-            Some(before) => Some(before.producers.clone()),
+            Some(before) => Some(before.producers.read(&*self.fs, &self.dir)),
             None => {
                 let before = SegmentHeader { sequence: 0, ..sealed.header };
                 footer::read(&*self.fs, &self.dir, &before).map(|contents| contents.producers)

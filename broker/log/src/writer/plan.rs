@@ -8,9 +8,8 @@ use super::Log;
 use super::journaling::Journaled;
 use super::roll::Next;
 use crate::limits::{DURABLE_MARK_LAG_MS, PREPARE_RETRY_MS, SEGMENT_EMPTY_BYTES, SEGMENT_FIRST_BYTES};
-use crate::producers::ProducerFold;
 use crate::segment::SEGMENT_HEADER_BYTES;
-use crate::{Fatal, Job, JobDone, MetaChange, MetaField, Round, footer};
+use crate::{EarlierProducers, Fatal, Job, JobDone, MetaChange, MetaField, Round, footer};
 
 /// The durable mark, as it is in the meta log or will be after the round in flight.
 pub(crate) struct Mark {
@@ -24,7 +23,7 @@ pub(crate) struct Mark {
 
 /// The producers before the log's new beginning, until they are written to a file. Until then the files that name them stay.
 pub(crate) struct ProducersBefore {
-    pub(crate) producers: ProducerFold,
+    pub(crate) producers: EarlierProducers,
     /// When the disk had no room for them, in ms.
     pub(crate) refused_ms: Option<i64>,
 }
@@ -96,7 +95,7 @@ impl Log {
         if let Some(before) = &self.producers_before {
             if !self.writes_producers() && !before.refused_ms.is_some_and(|at_ms| is_too_soon(at_ms, now_ms))
             {
-                let (partition, start, producers) = (self.partition, self.start, before.producers.batches());
+                let (partition, start, producers) = (self.partition, self.start, before.producers.clone());
                 round.jobs.push(Job::Producers { partition, start, producers });
                 self.await_job(PlannedJob::Producers { first: self.start.first_index }, now_ms);
             }

@@ -10,7 +10,7 @@ use super::{Log, ProducersBefore};
 use crate::contents::Contents;
 use crate::segment::{Active, Loaded, SEGMENT_HEADER_BYTES, Sealed};
 use crate::shared::Segments;
-use crate::{Fatal, LogStart, OpenMode, footer, is_no_space, paths};
+use crate::{EarlierProducers, Fatal, LogStart, OpenMode, footer, is_no_space, paths};
 
 /// The segment after the active one.
 pub(crate) enum Next {
@@ -112,14 +112,14 @@ impl Log {
         if count > 0 {
             // No remaining part of the log names producers that wrote only before.
             let last = &segments.sealed[count - 1];
-            let producers = match last.footer(&*self.fs, &self.dir) {
-                Some(contents) => contents.producers,
-                None => self.active.base_producers.until(last.tip.index),
+            let producers = EarlierProducers {
+                last_removed: Some(Arc::clone(last)),
+                remembered: self.active.base_producers.clone(),
             };
             // If no entry is left, only the log's meta record and this file say where the log continues.
             let nothing_left = count == segments.sealed.len() && self.active.contents.is_empty();
             let producers =
-                (nothing_left || self.start.head.is_some() || !producers.is_empty()).then_some(producers);
+                (nothing_left || self.start.head.is_some() || last.has_producers).then_some(producers);
             self.producers_before =
                 producers.map(|producers| ProducersBefore { producers, refused_ms: None });
             let base = segments.sealed.get(count).map_or(self.active.contents.base, |sealed| sealed.base);

@@ -411,6 +411,28 @@ fn segments_stay_until_there_is_room_for_their_producers() {
 }
 
 #[test]
+fn the_job_and_not_the_writer_reads_the_producers_of_a_removed_segment() {
+    let mut rig = Rig::new(SMALL);
+    let mut script = Script::start();
+    rig.append(&(0..40).map(|n| script.produced(1, n * 2)).collect::<Vec<_>>());
+    rig.mark();
+    let second = rig.log.segments()[1].first_index;
+    let index = crate::paths::index_path(&rig.folder(), 1);
+    let hidden = rig.dir.path().join("hidden");
+    std::fs::rename(&index, &hidden).unwrap();
+    rig.log.set_log_start(Offset((second.0 - FIRST) as i64 * 2), second.prev());
+    let round = rig.plan();
+    std::fs::rename(&hidden, &index).unwrap();
+    rig.finish(round);
+
+    // Later batches have displaced these from the memory.
+    let before =
+        crate::footer::read(&*rig.fs, &rig.folder(), &rig.log.header(0)).unwrap().producers.batches();
+    assert_eq!(before.len() as u64, second.0 - FIRST);
+    assert_eq!(before.last().unwrap().index, second.prev());
+}
+
+#[test]
 fn a_cut_does_not_forget_producers_that_there_was_no_room_for() {
     let mut rig = Rig::new(SMALL);
     let mut script = Script::start();
