@@ -194,13 +194,16 @@ impl Disk {
         let changes: Vec<MetaChange> = rounds.iter_mut().flat_map(|round| round.meta.drain(..)).collect();
         self.meta.append(&changes).map_err(|e| Fatal::new("write", "the meta log", e))?;
 
+        // No meta record depends on a write of the same round, so their syncs run at the same time.
+        let syncs_meta = changes.iter().any(|change| change.what.must_sync());
+        let meta = self.meta.unsynced_file().filter(|_| syncs_meta);
         let segments = rounds.iter().flat_map(|round| &round.sync);
         let declined = match &mut self.journal {
-            Some(journal) => journal.sync(segments, journal_budget)?,
-            None => sync_files(&*self.fs, segments).map(|()| BTreeSet::new())?,
+            Some(journal) => journal.sync(segments, meta, journal_budget)?,
+            None => sync_together(&*self.fs, segments, [], meta).map(|()| BTreeSet::new())?,
         };
-        if changes.iter().any(|change| change.what.must_sync()) {
-            self.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e))?;
+        if syncs_meta {
+            self.meta.note_synced().map_err(|e| Fatal::new("sync", "the meta log", e))?;
         }
 
         // After the syncs: a file that is in place now was in place with everything that this round acknowledges.
@@ -248,24 +251,28 @@ impl Disk {
 /// # Errors
 /// A sync failed.
 pub fn sync_files<'a>(fs: &dyn Fs, files: impl Iterator<Item = &'a SyncFile>) -> Result<(), Fatal> {
-    sync_together(fs, files, [])
+    sync_together(fs, files, [], None)
 }
 
-/// Like [`sync_files`], and syncs files of the journal at the same time.
+/// Like [`sync_files`], and syncs files of the journal and the meta log at the same time.
 pub(crate) fn sync_together<'a>(
     fs: &dyn Fs,
     segments: impl Iterator<Item = &'a SyncFile>,
     journal: impl IntoIterator<Item = Arc<dyn File>>,
+    meta: Option<Arc<dyn File>>,
 ) -> Result<(), Fatal> {
     enum Target {
         Journal(Arc<dyn File>),
         Segment(SyncFile),
+        Meta(Arc<dyn File>),
     }
     let mut seen = BTreeSet::new();
     let segments = segments.filter(|sync| seen.insert(address(&sync.file))).cloned().map(Target::Segment);
-    each(fs, journal.into_iter().map(Target::Journal).chain(segments).collect(), |target| match target {
+    let targets = journal.into_iter().map(Target::Journal).chain(segments).chain(meta.map(Target::Meta));
+    each(fs, targets.collect(), |target| match target {
         Target::Journal(file) => file.sync().map_err(|e| Fatal::new("sync", "the journal", e)),
         Target::Segment(segment) => segment.sync(),
+        Target::Meta(file) => file.sync().map_err(|e| Fatal::new("sync", "the meta log", e)),
     })
 }
 

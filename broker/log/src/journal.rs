@@ -81,10 +81,11 @@ impl Journal {
     }
 
     /// Makes the writes to these segments durable: those with a copy through the journal, and the others directly. Returns the
-    /// partitions whose copies it has declined, and whose writes are therefore not durable.
+    /// partitions whose copies it has declined, and whose writes are therefore not durable. It syncs `meta` at the same time.
     pub(crate) fn sync<'a>(
         &mut self,
         segments: impl Iterator<Item = &'a SyncFile>,
+        meta: Option<Arc<dyn File>>,
         budget: u64,
     ) -> Result<BTreeSet<PartitionId>, Fatal> {
         let (offered, direct): (Vec<_>, Vec<_>) = segments.partition(|segment| segment.copy.is_some());
@@ -98,12 +99,12 @@ impl Journal {
         let Some(journal) = journal else {
             self.stats.overflows += admitted.len() as u64;
             declined.extend(admitted.iter().map(|segment| segment.partition));
-            sync_files(&*self.fs, direct.into_iter())?;
+            sync_together(&*self.fs, direct.into_iter(), [], meta)?;
             return Ok(declined);
         };
 
         let files = [journal].into_iter().chain(self.files.take_due_mark());
-        sync_together(&*self.fs, direct.into_iter(), files)?;
+        sync_together(&*self.fs, direct.into_iter(), files, meta)?;
         self.stats.writes += admitted.len() as u64;
         self.files.note_synced()?;
         Ok(declined)
@@ -125,7 +126,7 @@ impl Journal {
         }
         sync_files(&*self.fs, released.iter())?;
         let Some(journal) = self.append(&[])? else { return self.drain() };
-        sync_together(&*self.fs, [].iter(), Some(journal))?;
+        sync_together(&*self.fs, [].iter(), Some(journal), None)?;
         self.files.note_synced()?;
         // Otherwise a damaged release would look like a torn block, and old frames would overwrite their replacements.
         self.files.sync_mark()

@@ -237,6 +237,17 @@ impl MetaLog {
         })
     }
 
+    /// The file, if it needs a sync. A caller that has synced it must then call [`MetaLog::note_synced`], before any append.
+    pub(super) fn unsynced_file(&self) -> Option<Arc<dyn File>> {
+        self.is_dirty().then(|| Arc::clone(&self.file))
+    }
+
+    /// The rest of [`MetaLog::sync`], after the sync of [`MetaLog::unsynced_file`].
+    pub(super) fn note_synced(&mut self) -> io::Result<()> {
+        self.synced = self.end;
+        self.sync()
+    }
+
     /// Runs something that must not be tried again after a failure.
     fn guarded(&mut self, run: impl FnOnce(&mut MetaLog) -> io::Result<()>) -> io::Result<()> {
         if self.failed {

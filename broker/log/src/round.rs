@@ -7,7 +7,7 @@
 //! 1. the journal releases partitions;
 //! 2. meta changes are appended to the meta log, in the order of the round;
 //! 3. the segment files are synced, or the journal in their place;
-//! 4. the meta log is synced, if one of the changes must be durable;
+//! 4. at the same time, the meta log is synced, if one of the changes must be durable;
 //! 5. the jobs run, in order. A running broker does that on another thread, while later rounds go on.
 
 use std::io;

@@ -280,7 +280,7 @@ fn what_rides_along_waits_for_the_next_sync_or_for_settle() {
 }
 
 #[test]
-fn threads_sync_each_file_once_and_before_the_meta_log() {
+fn threads_sync_each_file_and_the_meta_log_once() {
     let mut setup = Setup::new(8);
     let sync = (0..20).map(|n| setup.segment(&format!("{n:02}"))).collect();
     setup.disk.run(vec![Round { meta: vec![created(0)], sync, ..Default::default() }]).unwrap();
@@ -288,9 +288,9 @@ fn threads_sync_each_file_once_and_before_the_meta_log() {
     // Another broker may rely on this one's votes from now on.
     assert_eq!(steps.pop().unwrap(), "sync meta.seen");
     assert_eq!(steps.pop().unwrap(), "write meta.seen");
-    assert_eq!(steps.pop().unwrap(), "sync meta.a");
     assert_eq!(steps.remove(0), "write meta.a");
     steps.sort();
+    assert_eq!(steps.pop().unwrap(), "sync meta.a");
     assert_eq!(steps, (0..20).map(|n| format!("sync {n:02}")).collect::<Vec<_>>());
 }
 
@@ -302,7 +302,9 @@ fn a_failed_sync_is_the_end() {
         let sync = vec![setup.segment("good"), setup.segment("bad")];
         let fatal = setup.disk.run(vec![Round { meta: vec![created(0)], sync, ..create(0) }]).err().unwrap();
         assert!(fatal.to_string().starts_with("sync of a segment of partition 00000000-"), "{fatal}");
-        assert!(!setup.steps().iter().any(|step| step == "sync meta.a" || step.starts_with("allocate")));
+        assert!(
+            !setup.steps().iter().any(|step| step.ends_with("meta.seen") || step.starts_with("allocate"))
+        );
         assert!(setup.disk.run(Vec::new()).is_err() && setup.disk.settle().is_err());
         assert!(setup.steps().is_empty(), "nothing is tried again");
     }
