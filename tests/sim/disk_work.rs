@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use caudal_broker::limits::JOURNAL_BLOCK_BYTES_MAX;
 use caudal_broker::log::{Disk, Fatal, Job, Round};
 use caudal_broker::node::Now;
-use caudal_broker::runtime::shard::{DirectSync, Shard};
+use caudal_broker::runtime::shard::{DirectSync, Shard, SyncPriority};
 
 #[derive(Default)]
 pub(crate) struct DiskWork {
@@ -57,6 +57,10 @@ impl DiskWork {
 
     pub(crate) fn direct_syncs(&self) -> usize {
         self.direct_syncs.len()
+    }
+
+    pub(crate) fn priorities(&self) -> Vec<SyncPriority> {
+        self.direct_syncs.iter().map(|(_, sync)| sync.priority()).collect()
     }
 
     /// Whether nothing waits, except for paced syncs.

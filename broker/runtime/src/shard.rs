@@ -53,7 +53,7 @@ use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
 pub use adoption::Adoption;
 pub use cleaning::CleanStep;
-pub use direct_syncs::{DirectSync, DirectSyncDone};
+pub use direct_syncs::{DirectSync, DirectSyncDone, SyncPriority};
 pub use reading::LogRead;
 pub use repairs::RepairStep;
 pub use tiering::TierTask;

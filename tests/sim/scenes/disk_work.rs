@@ -2,6 +2,7 @@
 
 use caudal_broker::limits::{JOURNAL_TINY_WRITE_BYTES, JOURNAL_WRITE_BYTES_MAX};
 use caudal_broker::log::Job;
+use caudal_broker::runtime::shard::SyncPriority;
 
 use super::*;
 use crate::disk_work::DiskWork;
@@ -83,6 +84,17 @@ fn a_small_write_does_not_wait_for_the_large_sync_of_another_partition() {
     world.answers.clear();
     world.disk_work(0).direct_syncs_hang = false;
     assert!(world.has_acknowledged());
+}
+
+#[test]
+fn the_sync_of_a_journaled_segment_that_has_grown_goes_before_large_syncs() {
+    let mut world = World::journaling();
+    world.disk_work(0).direct_syncs_hang = true;
+    assert!(!world.write_bytes(partition_id(0), LARGE));
+    assert!((0..40).any(|_| !world.write_bytes(partition_id(1), 4000)), "its segment grows");
+    let mut priorities = world.disk_work(0).priorities();
+    priorities.retain(|priority| *priority != SyncPriority::Urgent);
+    assert_eq!(priorities, [SyncPriority::Normal, SyncPriority::Occasional]);
 }
 
 #[test]

@@ -42,6 +42,12 @@ impl Log {
         self.needs_sync() && (!self.active.has_copy() || self.needs_release())
     }
 
+    /// Whether the log has small writes that the journal has been taking. It then needs a direct sync only once in a while, for
+    /// example when its segment has grown.
+    pub fn has_journaled_writes(&self) -> bool {
+        self.small_syncs.suit_journal()
+    }
+
     /// Notes that the journal has replaced the sync of the last plan.
     pub fn note_journaled(&mut self) {
         self.small_syncs.journaled();

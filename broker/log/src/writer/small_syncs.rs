@@ -9,6 +9,8 @@ pub(crate) struct SmallSyncs {
     /// Bytes of frames that were written since the last sync was planned.
     bytes: u64,
     in_a_row: u32,
+    /// Whether the journal has replaced the last sync.
+    was_journaled: bool,
 }
 
 impl SmallSyncs {
@@ -19,7 +21,7 @@ impl SmallSyncs {
     pub(super) fn planned(&mut self, now_ms: i64) {
         let counts = self.bytes <= SMALL_SYNC_BYTES && now_ms.abs_diff(self.last_ms) <= FREQUENT_SYNC_MS;
         let in_a_row = if counts { self.in_a_row.saturating_add(1) } else { 0 };
-        *self = SmallSyncs { last_ms: now_ms, bytes: 0, in_a_row };
+        *self = SmallSyncs { last_ms: now_ms, bytes: 0, in_a_row, was_journaled: false };
     }
 
     /// The size of the frames that no planned sync covers.
@@ -30,6 +32,12 @@ impl SmallSyncs {
     /// The journal has replaced the last sync. Zeros would be a third copy of each block, and save nothing.
     pub(super) fn journaled(&mut self) {
         self.in_a_row = 0;
+        self.was_journaled = true;
+    }
+
+    /// Whether the last sync was journaled, and the next one is small enough for that too.
+    pub(super) fn suit_journal(&self) -> bool {
+        self.was_journaled && self.bytes <= SMALL_SYNC_BYTES
     }
 
     /// Whether the next syncs will probably be small and frequent too.

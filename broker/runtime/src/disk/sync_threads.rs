@@ -11,7 +11,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::{Context, DiskEvent};
 use crate::limits::{DIRECT_SYNC_BYTES_MIN, DIRECT_SYNCS_MAX, DIRECT_SYNCS_MIN, WRITE_WINDOW_BYTES};
-use crate::shard::DirectSync;
+use crate::shard::{DirectSync, SyncPriority};
 
 pub(super) struct SyncThreads {
     state: Mutex<State>,
@@ -21,7 +21,7 @@ pub(super) struct SyncThreads {
 
 #[derive(Default)]
 struct State {
-    /// At most one for each log. A log that waits here gathers a larger batch for its next sync.
+    /// By priority, and at most one for each log. A log that waits here gathers a larger batch for its next sync.
     waiting: VecDeque<(ShardId, DirectSync)>,
     running: usize,
     running_bytes: u64,
@@ -38,7 +38,7 @@ fn weight(sync: &DirectSync) -> u64 {
 impl State {
     fn may_begin(&self) -> bool {
         self.waiting.front().is_some_and(|(_, sync)| {
-            sync.is_urgent()
+            sync.priority() == SyncPriority::Urgent
                 || self.running < DIRECT_SYNCS_MIN
                 || self.running_bytes + weight(sync) <= self.window_bytes
         })
@@ -54,11 +54,8 @@ impl SyncThreads {
     pub(super) fn submit(self: &Arc<Self>, shard: ShardId, syncs: Vec<DirectSync>) {
         let mut state = self.state.lock();
         for sync in syncs {
-            if sync.is_urgent() {
-                state.waiting.push_front((shard, sync));
-            } else {
-                state.waiting.push_back((shard, sync));
-            }
+            let position = state.waiting.partition_point(|(_, other)| other.priority() <= sync.priority());
+            state.waiting.insert(position, (shard, sync));
         }
         self.wake_one(&mut state);
     }

@@ -25,12 +25,23 @@ pub(super) enum Stage {
     RemovingFiles,
 }
 
+/// The order in which waiting syncs begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SyncPriority {
+    /// Of metadata or consumer groups, which the clients of all topics wait for.
+    Urgent,
+    /// Of a log whose writes are otherwise journaled. Its producers must not wait behind hundreds of new or rolled segments.
+    Occasional,
+    Normal,
+}
+
 /// Segments to sync outside the shard's thread: one, or those of all paced logs that are due.
 pub struct DirectSync {
     fs: Arc<dyn Fs>,
     number: u64,
     files: Vec<SyncFile>,
     logs: Vec<PartitionId>,
+    priority: SyncPriority,
 }
 
 /// A [`DirectSync`] that has succeeded.
@@ -59,9 +70,8 @@ impl DirectSync {
         self.files.iter().map(|file| file.bytes).sum()
     }
 
-    /// Whether it is for metadata or consumer groups, which the clients of all topics wait for.
-    pub fn is_urgent(&self) -> bool {
-        self.logs.iter().any(|partition| partition.topic.holds_state())
+    pub fn priority(&self) -> SyncPriority {
+        self.priority
     }
 
     /// Syncs the files.
@@ -88,8 +98,9 @@ impl Shard {
     }
 
     /// Begins a plan of one log with the sync of its segment.
-    pub(super) fn sync_directly(&mut self, partition: PartitionId, plan: Round) {
-        let (_, sync) = self.begin_direct_sync(vec![(partition, plan)]);
+    pub(super) fn sync_directly(&mut self, partition: PartitionId, plan: Round, priority: SyncPriority) {
+        let (_, mut sync) = self.begin_direct_sync(vec![(partition, plan)]);
+        sync.priority = if partition.topic.holds_state() { SyncPriority::Urgent } else { priority };
         self.direct_syncs.due.push(sync);
     }
 
@@ -98,7 +109,13 @@ impl Shard {
         self.direct_syncs.last_number += 1;
         self.direct_syncs.unfinished += 1;
         let number = self.direct_syncs.last_number;
-        let mut sync = DirectSync { fs: Arc::clone(&self.fs), number, files: Vec::new(), logs: Vec::new() };
+        let mut sync = DirectSync {
+            fs: Arc::clone(&self.fs),
+            number,
+            files: Vec::new(),
+            logs: Vec::new(),
+            priority: SyncPriority::Normal,
+        };
         for (partition, mut plan) in plans {
             let open = self.logs.get_mut(&partition).expect("invariant: only an open log has a plan");
             assert!(matches!(open.stage, Stage::Idle), "invariant: a log has one plan at a time");

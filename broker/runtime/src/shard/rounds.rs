@@ -8,7 +8,7 @@ use caudal_broker_base::ids::{PartitionId, ReplicaId};
 use caudal_broker_log::{Committed, Fatal, Job, MetaChange, Round, SyncFile};
 use caudal_broker_node::{LogEvent, Now};
 
-use super::direct_syncs::Stage;
+use super::direct_syncs::{Stage, SyncPriority};
 use super::opening::created_field;
 use super::outputs::note;
 use super::{Owner, Shard};
@@ -92,9 +92,14 @@ impl Shard {
             // The end of its plan shows whether it has more to do.
             Stage::Syncing { .. } | Stage::RemovingFiles => return false,
             Stage::Idle if open.log.needs_direct_sync() => {
+                let priority = if open.log.has_journaled_writes() {
+                    SyncPriority::Occasional
+                } else {
+                    SyncPriority::Normal
+                };
                 let mut plan = Round::default();
                 open.log.plan(now.wall_ms, &mut plan);
-                self.sync_directly(partition, plan);
+                self.sync_directly(partition, plan, priority);
                 return false;
             }
             Stage::Idle => open.log.plan(now.wall_ms, round),
@@ -121,7 +126,9 @@ impl Shard {
             in_flight.logs.remove(&sync.partition);
             in_flight.bystanders.push(sync.partition);
             if self.logs.get(&sync.partition).is_some() {
-                self.sync_directly(sync.partition, Round { sync: vec![sync], ..Round::default() });
+                let partition = sync.partition;
+                let plan = Round { sync: vec![sync], ..Round::default() };
+                self.sync_directly(partition, plan, SyncPriority::Normal);
             }
         }
         for sync in &done.journaled {
