@@ -51,6 +51,9 @@ pub const SEEDS_TOLD_AGAIN: u32 = 40;
 /// File descriptors that even the smallest broker needs beside those of its logs: for listeners, threads and a few clients.
 pub const FILES_BESIDE_LOGS_MIN: u64 = 48;
 
+/// The table of descriptors has room for this many new logs and connections from the start. Each takes 8 bytes.
+pub const FILES_EXPECTED_BESIDE_LOGS: u64 = 16_000;
+
 /// File descriptors for a thread that opens a log: three segments, a direct read, an index file, and a share of the file cache.
 pub const FILES_PER_RECOVERY_THREAD: u64 = 8;
 

@@ -17,7 +17,7 @@ use super::peers::{self, ClusterQuestions};
 use super::{rebuild, recovery};
 use crate::config::Config;
 use crate::ids::PartitionId;
-use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_RESERVED};
+use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_EXPECTED_BESIDE_LOGS, FILES_RESERVED};
 use crate::log::{DiskFs, Folder, Fs, Home, MetaLog, journal};
 use crate::runtime::clock::Clock;
 use crate::runtime::control_rebuild::{Alone, Logs, why_lost};
@@ -215,7 +215,7 @@ fn prepare_files(fs: &dyn Fs, meta: &MetaLog) -> Result<(), ServeError> {
     if files < logs + FILES_BESIDE_LOGS_MIN {
         return Err(ServeError::FewFiles { files, logs, advised: 2 * (logs + FILES_RESERVED) });
     }
-    system_limits::expect_files(logs);
+    system_limits::expect_files((logs + FILES_EXPECTED_BESIDE_LOGS).min(files - 1));
     fs.file_cache().set_limit(system_limits::cached_files(files, system_limits::memory_maps()));
     Ok(())
 }
