@@ -12,11 +12,14 @@ from benches.cloud.deployment import Deployment
 from benches.compare import machine
 from benches.compare.light.rows import Arguments
 from benches.compare.light.system import Sample
+from benches.compare.servers import Caudal
 from testbed import PATIENCE, Broken
 
 RECORD_BYTES = 1000
 FILL_RECORDS = 16
 WARM_UP_SECONDS = 1
+# More than the two files of the journal hold.
+JOURNAL_FILL_BYTES = 70e6
 # A client runs until it is stopped.
 UNBOUNDED_SECONDS = 10**6
 
@@ -111,3 +114,9 @@ def fill(deployment: Deployment, topic: str, total_bytes: float, records: int = 
     with deployment.light.client(topic, arguments | {"fill": total_bytes, "seconds": PATIENCE}) as client:
         if deployment.light.report(client, PATIENCE)["acknowledged"] * RECORD_BYTES < total_bytes:
             raise Broken(f"{deployment.light.label} did not fill topic {topic} in {PATIENCE} s")
+
+
+def fill_journal(deployment: Deployment) -> None:
+    """A busy broker overwrites its journal's files, but a new one extends them first, which takes more writes."""
+    if isinstance(deployment.servers, Caudal):
+        fill(deployment, deployment.create_topic(16), JOURNAL_FILL_BYTES, records=4, width=16, window=2)

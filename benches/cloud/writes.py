@@ -18,6 +18,7 @@ DISTURBANCE_SECONDS_MIN = 1
 
 def steady(load: Load, deployment: Deployment, seconds: float) -> Sample:
     topic = deployment.create_topic(load.partitions)
+    loads.fill_journal(deployment)
     with deployment.limited():
         before = deployment.disk_counts()
         with loads.running(deployment, topic, load) as trace:
@@ -46,6 +47,7 @@ def light_row(name: str, deployment: Deployment, seconds: float) -> Sample:
 def disturbed(load: Load, deployment: Deployment, seconds: float, disturb: Callable[[], Sample]) -> Sample:
     """Measures a load alone for `seconds`, and then while `disturb` runs."""
     topic = deployment.create_topic(load.partitions)
+    loads.fill_journal(deployment)
     with deployment.limited(), loads.running(deployment, topic, load) as trace:
         alone = Period(deployment).end(seconds)
         during = Period(deployment)
