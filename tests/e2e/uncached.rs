@@ -10,6 +10,7 @@ use caudal_tests::api::Stage;
 use caudal_tests::disk::holding;
 use caudal_tests::http::{get, scrape};
 use caudal_tests::kafka::client::Client;
+use caudal_tests::{console, kinesis, pubsub};
 use rustix::fs::{Advice, fadvise, fstatfs};
 
 const PARTITIONS: i32 = 4;
@@ -63,6 +64,31 @@ fn disk_reads(stage: &Stage) -> (usize, usize) {
     (shards.map(|shard| read_bytes(&shard)).sum(), read_bytes(&process))
 }
 
+/// Evicts the files with this text from the page cache. Returns `false` if they exist only there.
+fn evict(stage: &Stage, text: &str) -> bool {
+    for (path, _) in holding(stage.data(), text) {
+        let file = File::open(path).unwrap();
+        if fstatfs(&file).unwrap().f_type == TMPFS {
+            return false;
+        }
+        file.sync_all().unwrap();
+        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+    }
+    true
+}
+
+async fn assert_other_threads_load(stage: &Stage, reader: &str, read: impl Future<Output = ()>) {
+    let before = disk_reads(stage);
+    read.await;
+    let after = disk_reads(stage);
+    let by_shards = after.0 - before.0;
+    let by_all = after.1 - before.1;
+    assert!(
+        by_all > 0 && by_shards <= by_all / 8,
+        "{reader}: shards have read {by_shards} of {by_all} bytes"
+    );
+}
+
 fn charged_bytes(stage: &Stage) -> f64 {
     let mut metrics = scrape(stage);
     metrics.retain(|series, _| series.starts_with("caudal_disk_background_bytes_total"));
@@ -84,24 +110,44 @@ async fn other_threads_load_evicted_tails_and_only_those_are_charged() {
     assert_eq!(charged_bytes(&stage), 0.0);
 
     for reader in READERS {
-        for (path, _) in holding(stage.data(), &format!("of-{reader}-")) {
-            let file = File::open(path).unwrap();
-            if fstatfs(&file).unwrap().f_type == TMPFS {
-                return;
-            }
-            file.sync_all().unwrap();
-            fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        if !evict(&stage, &format!("of-{reader}-")) {
+            return;
         }
-        let before = disk_reads(&stage);
-        read(&stage, reader, reader).await;
-        let after = disk_reads(&stage);
-        let (by_shards, by_all) = (after.0 - before.0, after.1 - before.1);
-        assert!(
-            by_all > 0 && by_shards <= by_all / 8,
-            "{reader}: shards have read {by_shards} of {by_all} bytes"
-        );
+        assert_other_threads_load(&stage, reader, read(&stage, reader, reader)).await;
     }
     // The four readers of records; lookups are not charged.
     let loaded = (4 * PARTITIONS as usize * VALUE_BYTES) as f64;
     assert!((0.9 * loaded..1.1 * loaded).contains(&charged_bytes(&stage)), "{}", charged_bytes(&stage));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_threads_load_evicted_tails_for_kinesis_pubsub_queues_and_the_console() {
+    let (stage, stream) = kinesis::start(1).await;
+    let subscriber = pubsub::Client::to(&stage.broker);
+    subscriber.create_topic(pubsub::TOPIC).await.unwrap();
+    subscriber.subscribe(pubsub::subscription()).await.unwrap();
+    stage.ok("topic create jobs -p 1");
+    stage.ok("queue create workers --topic jobs");
+
+    let value = |reader: &str| format!("of-{reader}-{}", "x".repeat(VALUE_BYTES));
+    stream.put_texts(&[&value("kinesis")]).await;
+    subscriber.send(&[&value("pubsub")]).await;
+    stage.api.send_values("jobs", 0, &[&value("queue")]).await;
+    fill(&stage, "console").await;
+    wait::pause_async(Duration::from_millis(FRESH_TAIL_MS + 100)).await;
+
+    for reader in ["kinesis", "pubsub", "queue", "console"] {
+        if !evict(&stage, &format!("of-{reader}-")) {
+            return;
+        }
+        let read = async {
+            match reader {
+                "kinesis" => assert_eq!(stream.read(0).await.len(), 1),
+                "pubsub" => assert_eq!(subscriber.take(1).await.len(), 1),
+                "queue" => assert!(stage.ok("consume --queue workers -n 1").len() > VALUE_BYTES),
+                _ => console::assert_page(&stage.broker, "/topics/console", "of-console-"),
+            }
+        };
+        assert_other_threads_load(&stage, reader, read).await;
+    }
 }
