@@ -36,6 +36,7 @@ use uuid::Uuid;
 pub use self::oidc_keys::OidcKeys;
 pub use self::secured::{KeyMissing, check_secured};
 pub use self::seedless::SecondCluster;
+pub use crate::api::access::webhooks::Webhooks;
 use crate::api::server::About;
 use crate::config::Config;
 use crate::ids::{PartitionId, TopicId};
@@ -229,6 +230,7 @@ fn run_boxed(
     let kafka_address = endpoints.get(kafka::PROTOCOL.name).map(|addresses| addresses.join(","));
     let (waiting, clock) = (runtime().map_err(ServeError::Thread)?, Clock::start());
     let (uuid, oidc) = (folder.identity().node_uuid, OidcKeys::open(&config)?);
+    let webhooks = Arc::new(Webhooks::open(&config)?);
     let renewal = open_tls(&config, &folder, clock)?;
     let tls = renewal.as_ref().map(Renewal::tls).unwrap_or_default();
     let http_server = HttpServer::open(&config, shards, clock, &tls)?;
@@ -266,6 +268,7 @@ fn run_boxed(
         clock,
         transport,
         oidc,
+        webhooks,
         seedless,
         cluster_questions,
         mailboxes,
@@ -411,6 +414,7 @@ struct Broker {
     clock: Clock,
     mailboxes: Arc<[Mailbox]>,
     oidc: Option<OidcKeys>,
+    webhooks: Arc<Webhooks>,
     seedless: Option<Seedless>,
 
     transport: Arc<Transport>,

@@ -53,3 +53,4 @@ mod transactions;
 mod uncached;
 mod user_keys;
 mod validation;
+mod webhooks;

@@ -79,6 +79,7 @@ guides! {
     transactions,
     troubleshooting,
     upgrades,
+    webhooks,
 }
 
 #[test]

@@ -138,6 +138,30 @@ pub const LOGIN_MS: u64 = 10_000;
 /// How far the date of a SigV4 signature may be from the broker's time, as on AWS.
 pub const SIGNATURE_SKEW_MS_MAX: u64 = 15 * 60 * 1000;
 
+/// The same for the signature of a webhook, as in the libraries of Stripe and Standard Webhooks.
+pub const WEBHOOK_SKEW_MS_MAX: u64 = 5 * 60 * 1000;
+
+/// The secrets of one webhook endpoint. A wrong signature costs one HMAC of the body for each.
+pub const WEBHOOK_SECRETS_MAX: usize = 8;
+
+/// Wrong signatures are not slowed down, so a secret must be too long to guess.
+pub const WEBHOOK_SECRET_BYTES_MIN: usize = 16;
+
+/// The signatures of one delivery that are compared. A sender has one for each of its secrets.
+pub const WEBHOOK_SIGNATURES_MAX: usize = 16;
+
+/// An event's id or type.
+pub const WEBHOOK_TEXT_BYTES_MAX: usize = 256;
+
+/// A body up to this size is verified on the shard's thread.
+pub const WEBHOOK_INLINE_BYTES_MAX: usize = 32 * 1024;
+
+/// Anybody can send a body that is not verified yet, so the large ones get only this fraction of the memory for requests.
+pub const WEBHOOK_UNVERIFIED_DIVISOR: usize = 4;
+
+/// How often the files of secrets are read, and the endpoints' topics and users are looked up.
+pub const WEBHOOK_CHECK_MS: u64 = 1_000;
+
 /// A message of SCRAM: a name, nonces and a proof. The broker keeps several copies of the first until the second comes.
 pub const SCRAM_MESSAGE_BYTES_MAX: usize = 1024;
 

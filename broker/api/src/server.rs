@@ -22,6 +22,7 @@ use crate::access::Security;
 use crate::access::caller::Caller;
 pub use crate::access::oidc::{KeySet, Provider};
 pub use crate::access::run as audit;
+use crate::access::webhooks::{self, Webhooks};
 use crate::budget::clients::Clients;
 use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
@@ -96,16 +97,17 @@ pub struct Parts {
     pub life: Arc<Lifecycle>,
     pub meters: Arc<Meters>,
     pub oidc: Option<Arc<Provider>>,
+    pub webhooks: Arc<Webhooks>,
     /// How many connections one listener may have on all shards.
     pub connections: usize,
 }
 
 /// A handle without a caller for each shard.
 pub fn contexts(parts: Parts) -> Vec<RequestContext> {
-    let Parts { about, handle, views, readers, clock, life, meters, oidc, connections } = parts;
+    let Parts { about, handle, views, readers, clock, life, meters, oidc, webhooks, connections } = parts;
     let tls = about.directory.tls();
     let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
-    let security = Arc::new(security.with_user_rules(about.user_rules.clone()));
+    let security = Arc::new(security.with_user_rules(about.user_rules.clone()).with_webhooks(webhooks));
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());
     let clients = Arc::new(Clients::new(views.sizing));
@@ -146,12 +148,14 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
 }
 
 /// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
-/// letters, follows and exports the schema registry, samples the statistics and watches for outages.
+/// letters, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
+/// webhooks.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
+        tasks.spawn(webhooks::watch(context.clone()));
         tasks.spawn(levels::report_activations(context.clone()));
         tasks.spawn(follower::run(context.as_broker()));
         tasks.spawn(remote_export::run(context.as_broker()));
@@ -213,6 +217,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
         life: Arc::default(),
         meters: Arc::new(Meters::new(1, &[], std::time::Duration::MAX)),
         oidc: None,
+        webhooks: Arc::default(),
         connections: 1,
     };
     Ok(contexts(parts).remove(0))

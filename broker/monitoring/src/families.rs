@@ -67,6 +67,7 @@ families! {
     VALIDATION_FAILURES Counter "caudal_topic_validation_failures_total" "Batches with a record that failed schema validation";
 
     REQUESTS Counter "caudal_requests_total" "Requests completed and streams opened, by outcome: OK or the error reason";
+    WEBHOOK_DELIVERIES Counter "caudal_webhook_deliveries_total" "Deliveries to an endpoint of signed webhooks, by outcome: OK or the error reason";
     REQUEST_SECONDS Histogram "caudal_request_duration_seconds" "Request latency, including the requested wait of Fetch; streams are excluded";
     BATCHES Counter "caudal_batches_total" "Batches produced through requests and streams, by outcome: OK or the error reason";
     COMMIT_SECONDS Histogram "caudal_commit_duration_seconds" "Time from the arrival of an acks=all batch at its partition's shard to its acknowledgement";

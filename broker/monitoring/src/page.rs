@@ -91,6 +91,7 @@ impl Collector for MetricsInput {
         requests::write(&self.state.meters, &mut writer)?;
         if let Some(broker) = self.state.running() {
             partitions::traffic(broker, &mut writer)?;
+            requests::write_webhooks(broker, &mut writer)?;
             cluster::write(broker, &self.stats, &mut writer)?;
             balancer::write(broker, &self.stats, &mut writer)?;
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;

@@ -30,6 +30,7 @@ mod tests;
 mod text;
 mod user_rules;
 mod values;
+mod webhook;
 
 pub use caudal_display::units::{parse_duration, parse_size, plain_topic_value};
 pub use console::{Console, ConsoleMode};
@@ -42,6 +43,7 @@ pub use settings::{Setting, Source};
 pub use text::{not_toml, read_text};
 pub use user_rules::UserRules;
 pub use values::folder;
+pub use webhook::Webhook;
 
 /// How a broker runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,6 +124,8 @@ pub struct Config {
     pub security: Security,
     /// `oidc.*`.
     pub oidc: Option<Oidc>,
+    /// `webhook.NAME.*`: the endpoints of signed webhooks, by name.
+    pub webhooks: BTreeMap<String, Webhook>,
     /// `log.level`: the least important message that is logged.
     pub log_level: LogLevel,
     /// `log.format`: how messages are written.
@@ -312,6 +316,7 @@ impl Draft {
             allow_insecure: false,
             security: Security::default(),
             oidc: None,
+            webhooks: BTreeMap::new(),
             log_level: LogLevel::Info,
             log_format: LogFormat::Text,
             topic: TopicDefaults::default(),
@@ -337,6 +342,11 @@ impl Draft {
             self.given.insert(name.to_owned(), (text, source));
             return Ok(());
         }
+        if name.starts_with(webhook::SECTION) {
+            let text = webhook::set(&mut self.config, name, value)?;
+            self.given.insert(name.to_owned(), (text, source));
+            return Ok(());
+        }
         let key = keys::find(name)?;
         let text = value.of(key.kind).map_err(wrong)?;
         if text.contains(KEY_PREFIX) || text.contains("PRIVATE KEY") {
@@ -359,6 +369,7 @@ impl Draft {
             }
         }
         security::check(&self.config, &self.given)?;
+        webhook::check(&self.config)?;
         host::apply(&mut self.config, &mut self.given)?;
         security::check_sasl_plaintext(&self.config)?;
         registry::yield_port(&mut self.config, &mut self.given);

@@ -87,6 +87,9 @@ pub const STATE_SEGMENT_BYTES: u64 = 1024 * 1024;
 /// The largest configuration file.
 pub const CONFIG_FILE_BYTES_MAX: u64 = 1024 * 1024;
 
+/// The name of a webhook endpoint, which is part of a URL, a metric and each record.
+pub const WEBHOOK_NAME_BYTES_MAX: usize = 64;
+
 /// The highest value of `shards`.
 pub const SHARDS_MAX: u32 = 1024;
 

@@ -25,6 +25,10 @@ pub enum ProblemKind {
     ControlRebuilt,
     /// The keys of the OpenID provider cannot be fetched or read.
     OidcKeys,
+    /// The file with a webhook endpoint's secrets cannot be used, or has none.
+    WebhookSecrets,
+    /// A webhook endpoint cannot store correctly signed deliveries.
+    WebhookFailing,
     /// A compacted partition cannot be cleaned.
     CleanerStuck,
     /// Remote storage is unusable, or uploads fail or lag.
@@ -61,6 +65,8 @@ impl ProblemKind {
         ProblemKind::ClockApart,
         ProblemKind::ControlRebuilt,
         ProblemKind::OidcKeys,
+        ProblemKind::WebhookSecrets,
+        ProblemKind::WebhookFailing,
         ProblemKind::CleanerStuck,
         ProblemKind::RemoteStorage,
         ProblemKind::UploadsBlocked,
@@ -86,6 +92,8 @@ impl ProblemKind {
             ProblemKind::ClockApart => "clock-apart",
             ProblemKind::ControlRebuilt => "control-rebuilt",
             ProblemKind::OidcKeys => "oidc-keys",
+            ProblemKind::WebhookSecrets => "webhook-secrets",
+            ProblemKind::WebhookFailing => "webhook-failing",
             ProblemKind::CleanerStuck => "cleaner-stuck",
             ProblemKind::RemoteStorage => "remote-storage",
             ProblemKind::UploadsBlocked => "uploads-blocked",
@@ -113,6 +121,8 @@ impl ProblemKind {
                 | ProblemKind::SchemaInvalid
                 | ProblemKind::SchemaMissing
                 | ProblemKind::UploadsBlocked
+                | ProblemKind::WebhookFailing
+                | ProblemKind::WebhookSecrets
         )
     }
 }

@@ -192,6 +192,7 @@ impl Broker {
             life: Arc::clone(&self.life),
             meters: Arc::clone(&self.meters),
             oidc: self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider)),
+            webhooks: Arc::clone(&self.webhooks),
             connections: self.connections,
         })
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use caudal_broker::config::{Config, Setting, Source};
 use caudal_broker::runtime::tls::Renewal;
-use caudal_broker::server::{OidcKeys, check_secured};
+use caudal_broker::server::{OidcKeys, Webhooks, check_secured};
 use serde::Serialize;
 
 use super::{Args, cannot_start};
@@ -26,7 +26,7 @@ struct SettingDocument {
     from: String,
 }
 
-/// Prints every key with its value and the source of the value. Keys and certificates are read as a start reads them.
+/// Prints every key with its value and the source of the value. Keys, secrets and certificates are read as a start reads them.
 pub(super) fn show(
     context: &Context,
     args: &Args,
@@ -35,6 +35,7 @@ pub(super) fn show(
 ) -> Result<(), Failure> {
     check_secured(config).map_err(cannot_start)?;
     OidcKeys::open(config).map_err(cannot_start)?;
+    Webhooks::open(config).map_err(cannot_start)?;
     let renewal = Renewal::open(config, Default::default(), 0).map_err(cannot_start)?;
     let authorities = renewal.map(|renewal| renewal.tls().authorities()).unwrap_or_default();
     let file = args.config.as_deref().map_or(String::new(), |path| path.display().to_string());

@@ -29,6 +29,7 @@ mod tokens;
 mod tolerated;
 mod unproven;
 mod users;
+pub mod webhooks;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -56,6 +57,7 @@ pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
 pub use self::subjects::Name as SubjectName;
 pub use self::users::{credential as scram_credential, mechanism as scram_mechanism};
+use self::webhooks::Webhooks;
 use crate::RequestContext;
 use crate::budget::permits::Permits;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
@@ -70,6 +72,7 @@ pub(crate) struct Security {
     provider: Option<Arc<Provider>>,
     subjects: subjects::Subjects,
     user_rules: UserRules,
+    webhooks: Arc<Webhooks>,
     /// When the next rejected certificate may be logged, by the monotonic clock.
     next_subject_log_ms: AtomicU64,
     tokens: tokens::Tokens,
@@ -99,6 +102,7 @@ impl Security {
             provider,
             subjects: subjects::Subjects::default(),
             user_rules: UserRules::default(),
+            webhooks: Arc::default(),
             next_subject_log_ms: AtomicU64::new(0),
             tokens: tokens::Tokens::new(),
             guesses: guesses::Guesses::default(),
@@ -112,6 +116,10 @@ impl Security {
 
     pub(crate) fn with_user_rules(self, user_rules: UserRules) -> Security {
         Security { user_rules, ..self }
+    }
+
+    pub(crate) fn with_webhooks(self, webhooks: Arc<Webhooks>) -> Security {
+        Security { webhooks, ..self }
     }
 
     /// Ends logins and connections whose time is over.

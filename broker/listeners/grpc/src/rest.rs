@@ -7,6 +7,7 @@
 mod body;
 mod browsers;
 mod records;
+mod webhooks;
 
 use std::sync::Arc;
 
@@ -40,6 +41,9 @@ pub(crate) async fn respond(
     hosts: &[String],
     request: Request<Body>,
 ) -> Response<Body> {
+    if webhooks::is_delivery(&request) {
+        return Box::pin(webhooks::respond(context, request)).await;
+    }
     let ((head, mut body), since) = (request.into_parts(), context.clock().micros());
     let of_extension = || {
         let call = extensions.iter().find_map(|extension| extension.rest_call(&head))?;

@@ -10,6 +10,7 @@ use caudal_kafka::Api;
 use caudal_proto::v1::Reason;
 
 use super::{Relaxed, Writer, expected, f};
+use crate::monitor::RunningBroker;
 use crate::writer::{NONE, Samples};
 
 pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
@@ -23,7 +24,7 @@ pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     writer.family(&f::REQUESTS, |samples| {
         all.iter().try_for_each(|(method, outcomes, _)| {
             let is_expected = |outcome| expected::of_request(&method.service, outcome);
-            counted(samples, Some(method.name.as_str()), outcomes, is_expected)
+            counted(samples, Some(("method", method.name.as_str())), outcomes, is_expected)
         })
     })?;
     writer.family(&f::REQUEST_SECONDS, |samples| {
@@ -56,6 +57,16 @@ pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     })
 }
 
+pub(super) fn write_webhooks(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {
+    let is_expected = |outcome| expected::of_request("ProduceService", outcome);
+    writer.family(&f::WEBHOOK_DELIVERIES, |samples| {
+        for endpoint in broker.context.webhooks().all() {
+            counted(samples, Some(("endpoint", endpoint.name())), &endpoint.outcomes(), is_expected)?;
+        }
+        Ok(())
+    })
+}
+
 fn write_kafka(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     let (mut durations, mut connections) = (BTreeMap::new(), BTreeMap::new());
     for shard in &meters.shards {
@@ -76,7 +87,7 @@ fn write_kafka(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
 /// Writes successes and expected outcomes always, other outcomes once they have occurred.
 fn counted(
     samples: &mut Samples<'_>,
-    method: Option<&str>,
+    label: Option<(&str, &str)>,
     outcomes: &[u64; OUTCOMES],
     is_expected: impl Fn(usize) -> bool,
 ) -> fmt::Result {
@@ -84,8 +95,8 @@ fn counted(
     for (outcome, count) in outcomes.iter().enumerate().filter(|(outcome, count)| is_shown(*outcome, **count))
     {
         let name = name(outcome);
-        match method {
-            Some(method) => samples.add(&[("method", method), ("outcome", name)], *count as f64)?,
+        match label {
+            Some(label) => samples.add(&[label, ("outcome", name)], *count as f64)?,
             None => samples.add(&[("outcome", name)], *count as f64)?,
         }
     }

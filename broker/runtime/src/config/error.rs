@@ -9,7 +9,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::TOPIC_KEYS;
 
 use super::keys;
-use super::{TOPIC, kafka_hints};
+use super::{TOPIC, kafka_hints, webhook};
 use crate::limits::CONFIG_FILE_BYTES_MAX;
 
 /// Why a configuration is refused.
@@ -131,6 +131,12 @@ pub enum ConfigError {
     /// A setting has no effect without another one.
     #[error("{key} is set but {missing} is not: set both, or neither")]
     Incomplete { key: &'static str, missing: &'static str },
+    /// An endpoint of signed webhooks lacks a setting.
+    #[error(
+        "{key} is not set: a webhook endpoint needs scheme, secrets_file and topic, and also user if there is a \
+         cluster key"
+    )]
+    IncompleteWebhook { key: String },
     /// The seeds do not say where this broker listens.
     #[error(
         "none of the seeds ({seeds}) is a network address of this machine: set node.host to the address at \
@@ -198,7 +204,7 @@ pub(super) fn unknown(key: &str) -> ConfigError {
         return ConfigError::KafkaSetting { key: key.to_owned(), hint };
     }
     let topic: Vec<String> = TOPIC_KEYS.iter().map(|key| format!("{TOPIC}{}", key.name)).collect();
-    let known = keys::all().map(|key| key.name).chain(topic.iter().map(String::as_str));
+    let known = keys::all().map(|key| key.name).chain(webhook::KEYS).chain(topic.iter().map(String::as_str));
     let nearest = nearest(key, known).unwrap_or_default().to_owned();
     ConfigError::UnknownKey { key: key.to_owned(), nearest }
 }

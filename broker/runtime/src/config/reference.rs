@@ -5,7 +5,7 @@ use std::fmt::Write;
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
 use super::keys::{self, ALLOW_EMPTY, BUDGETS, DEMOTION, FOLLOWER_FETCHING, Key, Kind, STALL_TIMEOUT};
-use super::{registry, remote};
+use super::{registry, remote, webhook};
 
 const HEAD: &str = "\
 # The configuration of a Caudal broker: every setting, with its default.
@@ -46,7 +46,7 @@ pub fn reference() -> String {
         }
         entry(&mut file, name, key);
     }
-    let _ = write!(file, "\n[topic]\n{TOPIC_HEAD}");
+    let _ = write!(file, "\n{}\n[topic]\n{TOPIC_HEAD}", webhook::REFERENCE);
     for key in TOPIC_KEYS.iter().filter(|key| matches!(key.effect, Effect::Acts(_))) {
         file.push('\n');
         comment(&mut file, key.doc);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
 use super::keys::{self, CONSOLE_MODE};
-use super::{Config, TOPIC};
+use super::{Config, TOPIC, webhook};
 
 /// The source of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,13 @@ pub(super) fn in_force(config: &Config, given: &Given) -> Vec<Setting> {
         let value = config.topic.resolve(key.name).map_or(key.default.to_owned(), |set| set.value);
         shown.then_some(Setting { key: name, value: Some(value), source: source.unwrap_or(Source::Default) })
     });
-    own.chain(topics).collect()
+    let webhooks = given.iter().filter(|(key, _)| key.starts_with(webhook::SECTION));
+    let webhooks = webhooks.map(|(key, (value, source))| Setting {
+        key: key.clone(),
+        value: Some(value.clone()),
+        source: *source,
+    });
+    own.chain(webhooks).chain(topics).collect()
 }
 
 #[cfg(test)]

@@ -212,6 +212,7 @@ fn every_key_reaches_its_place() {
         allow_insecure: true,
         security: Security { require: true, ..Security::default() },
         oidc: None,
+        webhooks: BTreeMap::new(),
         log_level: LogLevel::Trace,
         log_format: LogFormat::Json,
         topic: TopicDefaults::new(&topic).unwrap(),
