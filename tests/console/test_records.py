@@ -52,6 +52,15 @@ def test_a_search_covers_keys_values_and_headers(tab, site, topic):
     expect(tab.page.get_by_role("alert")).to_contain_text("regular expression")
 
 
+def test_a_search_finds_text_that_json_has_escaped(tab, site, topic):
+    site.produce(topic, [json.dumps({"id": number, "name": "José 😀"}) for number in range(30)] + ['{"name": "Jose"}'])
+    tab.open(f"topics/{topic}")
+    for text, written in [("José", r"Jos\u00e9"), ("😀", r"\ud83d\ude00")]:
+        tab.fill({"Search for": text})
+        tab.press("Search")
+        expect(values(tab).locator("mark")).to_have_text([written] * 30)
+
+
 def test_a_record_keeps_its_exact_numbers_and_bytes(tab, site, topic):
     producer, binary = site.producer(), bytes(range(256))
     producer.produce(topic, b'{"id":18446744073709551615}')

@@ -19,6 +19,7 @@
 mod assets;
 mod call;
 mod changes;
+mod escapes;
 mod json;
 mod limits;
 mod pages;

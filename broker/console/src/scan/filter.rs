@@ -8,6 +8,7 @@ use caudal_proto::batch::Record;
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::decode::{Decoder, Part};
+use crate::escapes;
 use crate::json::{self, Token};
 use crate::limits::{REGEX_BYTES_MAX, SEARCH_BYTES_MAX};
 use crate::reply::Failure;
@@ -74,10 +75,11 @@ impl Filter {
 
     pub(crate) fn matches(&self, record: &Record) -> bool {
         let header = |name: &[u8], content: Option<&[u8]>| match &self.test {
-            Test::Pattern(regex) => {
-                regex.is_match(name) || content.is_some_and(|bytes| regex.is_match(bytes))
+            Test::Field { path, value, .. } => {
+                let is_equal = |bytes: &[u8]| bytes == value.as_bytes();
+                name == path.as_bytes() && content.is_some_and(|bytes| in_either_form(bytes, is_equal))
             }
-            Test::Field { path, value, .. } => name == path.as_bytes() && content == Some(value.as_bytes()),
+            test => test.passes(name) || content.is_some_and(|bytes| test.passes(bytes)),
         };
         (self.in_key && self.passes(record, Part::Key))
             || (self.in_value && self.passes(record, Part::Value))
@@ -88,16 +90,28 @@ impl Filter {
     /// The first match in a key or a value, to highlight it.
     pub(crate) fn find(&self, text: &str, is_key: bool) -> Option<Range<usize>> {
         let Test::Pattern(regex) = &self.test else { return None };
-        let found =
-            regex.find(text.as_bytes()).filter(|_| if is_key { self.in_key } else { self.in_value })?;
-        Some(text.floor_char_boundary(found.start())..text.ceil_char_boundary(found.end()))
+        let is_searched = if is_key { self.in_key } else { self.in_value };
+        if !is_searched {
+            return None;
+        }
+        let bytes = text.as_bytes();
+        let found = regex.find(bytes).map(|found| found.range()).or_else(|| {
+            let found = regex.find(&escapes::resolved(bytes)?)?.range();
+            Some(escapes::original_position(bytes, found.start)..escapes::original_position(bytes, found.end))
+        })?;
+        Some(text.floor_char_boundary(found.start)..text.ceil_char_boundary(found.end))
     }
+}
+
+/// Whether the bytes pass as they are written, or with their JSON escapes resolved.
+fn in_either_form(bytes: &[u8], passes: impl Fn(&[u8]) -> bool) -> bool {
+    passes(bytes) || escapes::resolved(bytes).is_some_and(|resolved| passes(&resolved))
 }
 
 impl Test {
     fn passes(&self, bytes: &[u8]) -> bool {
         match self {
-            Test::Pattern(regex) => regex.is_match(bytes),
+            Test::Pattern(regex) => in_either_form(bytes, |bytes| regex.is_match(bytes)),
             Test::Field { path, value, is_quoted } => str::from_utf8(bytes).is_ok_and(|text| {
                 json::has_field(text, path, |token, text| match token {
                     Token::String => json::unquoted(text).is_some_and(|text| text == *value),
@@ -172,6 +186,29 @@ mod tests {
             }
         }
         assert!(!finds("u.er", "text", "all") && finds(r"^\xffu.er-\d$", "regex", "all"));
+    }
+
+    #[test]
+    fn escapes_hide_no_match_in_any_part() {
+        let written = br#"{"caf\u00e9":"Jos\u00e9 \ud83d\ude00 a\/b \"c\""}"#;
+        let mut builder = Builder::new();
+        let headers = [("json", Some(&written[..])), ("name", Some(&br"Jos\u00e9"[..]))];
+        builder.push(0, Some(written), Some(written), headers).unwrap();
+        let record =
+            records(&builder.finish(Codec::None, None).unwrap(), 0).unwrap().next().unwrap().unwrap();
+        let finds = |text, kind, part| Filter::parse(text, kind, part).unwrap().unwrap().matches(&record);
+        for (part, _) in PARTS {
+            for text in ["josé", "CAFÉ", "😀", "a/b \"c\"", r"Jos\u00e9"] {
+                assert!(finds(text, "text", part), "{text} in {part}");
+            }
+            assert!(finds("Jos(é|e) 😀", "regex", part) && !finds("Jose", "text", part));
+        }
+        assert!(
+            finds("name = José", "field", "headers") && finds("café = José 😀 a/b \"c\"", "field", "key")
+        );
+        let text = str::from_utf8(written).unwrap();
+        let found = Filter::parse("é 😀", "text", "").unwrap().unwrap().find(text, false).unwrap();
+        assert_eq!(&text[found], r"\u00e9 \ud83d\ude00");
     }
 
     #[test]
