@@ -61,6 +61,21 @@ def test_a_search_finds_text_that_json_has_escaped(tab, site, topic):
         expect(values(tab).locator("mark")).to_have_text([written] * 30)
 
 
+def test_the_end_of_a_long_key_is_visible(tab, site, topic):
+    site.produce(topic, ["value"], "-k", "tenants/acme/" * 30 + "order-0017")
+    # The text of a cell includes what its style cuts off, so this measures where the last characters are.
+    is_end_visible = """cell => {
+        const end = document.createRange();
+        end.selectNodeContents(cell.lastChild);
+        const [text, box] = [end.getBoundingClientRect(), cell.getBoundingClientRect()];
+        return end.toString().endsWith("order-0017") && box.left <= text.left && text.right <= box.right;
+    }"""
+    for width, query in [(1280, ""), (800, ""), (375, ""), (1280, "?q=tenants")]:
+        tab.page.set_viewport_size({"width": width, "height": 700})
+        tab.open(f"topics/{topic}{query}")
+        assert tab.rows("Records").locator("td.key").evaluate(is_end_visible), width
+
+
 def test_a_record_keeps_its_exact_numbers_and_bytes(tab, site, topic):
     producer, binary = site.producer(), bytes(range(256))
     producer.produce(topic, b'{"id":18446744073709551615}')

@@ -4,6 +4,7 @@ pub(crate) mod chart;
 pub(crate) mod entrance;
 pub(crate) mod form;
 pub(crate) mod icons;
+pub(crate) mod key;
 pub(crate) mod layout;
 pub(crate) mod table;
 pub(crate) mod text;

@@ -10,6 +10,7 @@ use crate::limits::{HIGHLIGHT_BYTES, PREVIEW_BYTES};
 use crate::scan::decode::Decoded;
 use crate::scan::{Found, Query};
 use crate::url::Url;
+use crate::view::key::key_line;
 use crate::view::text::{count, time};
 use crate::view::value::{Value, headers, null};
 use crate::view::widgets::copy_button;
@@ -36,9 +37,9 @@ pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
     let line = |bytes: Option<&[u8]>, is_key| {
         let Some(bytes) = bytes else { return null() };
         let value = Value::new(bytes, if query.filter.is_some() { HIGHLIGHT_BYTES } else { PREVIEW_BYTES });
-        value.line(
-            query.filter.as_ref().zip(value.text()).and_then(|(filter, text)| filter.find(text, is_key)),
-        )
+        let found =
+            query.filter.as_ref().zip(value.text()).and_then(|(filter, text)| filter.find(text, is_key));
+        if is_key { key_line(bytes, found) } else { value.line(found) }
     };
     html! {
         @for ((partition, record), [key, value]) in found.records.iter().zip(&found.decoded) {
@@ -69,7 +70,7 @@ fn unfolded(call: &Call, record: &Record, [key, value]: [&Decoded; 2], permalink
         }
         div.parts {
             @if value.is_some() { h3 { "Schema" } div { (origin(call, value)) } }
-            @if let Some(key) = shown(key, record.key.as_deref()) { h3 { "Key" } code.name { (Value::new(key, PREVIEW_BYTES).line(None)) } }
+            @if let Some(key) = shown(key, record.key.as_deref()) { h3 { "Key" } code.name { (key_line(key, None)) } }
             @if key.is_some() { div { (origin(call, key)) } }
             @if !record.headers.is_empty() { h3 { "Headers" } (headers(&record.headers, PREVIEW_BYTES)) }
             a.button.small href=(permalink) { "Open record" }
