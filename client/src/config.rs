@@ -161,8 +161,8 @@ pub(crate) const QUEUE_MAINTENANCE: Duration = Duration::from_millis(100);
 pub(crate) const QUEUE_COORDINATOR_CHECK: Duration = Duration::from_secs(5);
 /// How often a receiver without records looks for the cause.
 pub(crate) const QUEUE_STALL_CHECK: Duration = Duration::from_secs(15);
-/// A redrive stores its progress after this many bytes, so an interruption repeats about that much.
-pub(crate) const REDRIVE_BYTES: u32 = 1024 * 1024;
+/// The size of one fetch while dead letters are listed.
+pub(crate) const DEAD_LETTERS_FETCH_BYTES: u32 = 1024 * 1024;
 /// The size of one request of a schema import, which the broker appends as one batch.
 pub(crate) const SCHEMA_IMPORT_BYTES: usize = 512 * 1024;
 /// More schema ids than a registry is likely to assign between an export and its loss.

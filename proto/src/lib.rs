@@ -9,6 +9,7 @@
 //! * [`authority`] and [`tls`]: the cluster key, its certificates, and how both sides of a connection verify them.
 //! * [`name`]: checked names of topics and groups.
 //! * [`partitioner`]: the partition of a key.
+//! * [`redrive`]: how dead letters return to their topics.
 //! * [`scram`]: how a user proves its password; [`secret`]: text that is never printed.
 //! * [`text`]: the encodings in which files of settings are read.
 

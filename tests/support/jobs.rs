@@ -41,6 +41,17 @@ impl Jobs {
         producer.close().await.unwrap();
     }
 
+    /// Like [`Jobs::produce`], and each record becomes a dead letter, in order.
+    pub async fn reject_all(&self, letters: &str) {
+        self.produce(letters).await;
+        let receiver = self.receiver().await;
+        for _ in letters.bytes() {
+            next(&receiver).await.reject().await.unwrap();
+        }
+        receiver.close().await.unwrap();
+        drained(&self.client).await;
+    }
+
     pub async fn receiver(&self) -> QueueReceiver {
         self.client.queue_receiver("jobs").build().await.unwrap()
     }

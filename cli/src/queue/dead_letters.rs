@@ -14,6 +14,10 @@ const EXAMPLES: &str = "Examples:
   caudal queue dead-letters jobs
   caudal queue dead-letters jobs -n 1000 --json";
 
+/// The characters that the table shows of the beginning and of the end of a long key.
+const KEY_HEAD_CHARS: usize = 15;
+const KEY_TAIL_CHARS: usize = 24;
+
 /// Show the dead letters that have not been redriven, each with its worker's reason
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -56,13 +60,12 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             has_more,
         });
     }
-    let mut table = Table::new(&["record", "key", "time", "deliveries", "reason"]).right(&[3]);
+    let mut table = Table::new(&["letter", "record", "key", "time", "deliveries", "reason"]).right(&[4]);
     for DeadLetter { record, topic, partition, offset, delivery_count, message, reason, .. } in letters {
-        let key =
-            String::from_utf8_lossy(record.key.as_deref().unwrap_or_default()).chars().take(40).collect();
         table.row([
+            format!("{}@{}", record.partition, record.offset),
             format!("{topic}:{partition}@{offset}"),
-            or_dash(key),
+            or_dash(shortened(record.key.as_deref().unwrap_or_default())),
             show_time(record.timestamp_ms),
             delivery_count.to_string(),
             reason.unwrap_or_else(|| format!("({message})")),
@@ -73,6 +76,18 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         context.note("there are more dead letters: pass a larger -n");
     }
     Ok(())
+}
+
+/// A long key keeps both of its ends, because keys often have a common prefix.
+fn shortened(key: &[u8]) -> String {
+    let text = String::from_utf8_lossy(key);
+    let length = text.chars().count();
+    if length <= KEY_HEAD_CHARS + 1 + KEY_TAIL_CHARS {
+        return text.into_owned();
+    }
+    let head = text.chars().take(KEY_HEAD_CHARS);
+    let tail = text.chars().skip(length - KEY_TAIL_CHARS);
+    head.chain(['…']).chain(tail).collect()
 }
 
 fn letter(letter: &DeadLetter) -> Letter<'_> {

@@ -10,7 +10,8 @@ use crate::table::Table;
 
 const EXAMPLES: &str = "Examples:
   caudal queue redrive jobs --dry-run
-  caudal queue redrive jobs";
+  caudal queue redrive jobs
+  caudal queue redrive jobs --letter 0@17";
 
 /// Retry a queue's dead letters by producing them to their source topics again
 #[derive(Debug, clap::Args)]
@@ -19,6 +20,9 @@ pub(crate) struct Args {
     /// The queue; other queues skip the new records, but consumers of the topics see them
     #[arg(value_name = "QUEUE")]
     name: String,
+    /// Retry only this dead letter, as `caudal queue dead-letters` names it; later runs omit it
+    #[arg(long, value_name = "PARTITION@OFFSET", value_parser = parse_letter)]
+    letter: Option<(i32, i64)>,
     /// Only count the dead letters that have not been redriven yet
     #[arg(long)]
     dry_run: bool,
@@ -36,11 +40,27 @@ struct Document<'a> {
     skipped: u64,
 }
 
-pub(super) async fn run(context: &Context, Args { name, dry_run, unverified }: Args) -> Result<(), Failure> {
+fn parse_letter(text: &str) -> Result<(i32, i64), String> {
+    let position = text.split_once('@').and_then(|(partition, offset)| {
+        let partition = partition.parse::<i32>().ok().filter(|partition| *partition >= 0)?;
+        let offset = offset.parse::<i64>().ok().filter(|offset| *offset >= 0)?;
+        Some((partition, offset))
+    });
+    position.ok_or_else(|| {
+        "expected a value of the column LETTER of `caudal queue dead-letters`, such as 0@17".to_owned()
+    })
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let Args { name, letter, dry_run, unverified } = args;
     let admin = context.connect().await?.admin();
-    let Redriven { dead_letter_topic: topic, records, skipped, .. } = match unverified {
-        true => admin.redrive_queue_unverified(&name, dry_run).await?,
-        false => admin.redrive_queue(&name, dry_run).await?,
+    let Redriven { dead_letter_topic: topic, records, skipped, .. } = match letter {
+        Some((partition, offset)) if unverified => {
+            admin.redrive_dead_letter_unverified(&name, partition, offset, dry_run).await?
+        }
+        Some((partition, offset)) => admin.redrive_dead_letter(&name, partition, offset, dry_run).await?,
+        None if unverified => admin.redrive_queue_unverified(&name, dry_run).await?,
+        None => admin.redrive_queue(&name, dry_run).await?,
     };
     if context.json {
         context.print_json(&Document { dry_run, name, dead_letter_topic: &topic, records, skipped })?;
@@ -49,6 +69,9 @@ pub(super) async fn run(context: &Context, Args { name, dry_run, unverified }: A
         let mut table = Table::new(&["queue", "from", "records", "status"]).right(&[2]);
         table.row([name, topic.clone(), records.to_string(), status.to_owned()]);
         context.print_table(&table)?;
+    }
+    if letter.is_some() && records + skipped == 0 {
+        context.note("this dead letter has already been redriven");
     }
     if skipped > 0 {
         let message = format!(

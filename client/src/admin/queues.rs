@@ -239,6 +239,12 @@ impl QueueAlteration {
         self
     }
 
+    /// Changes nothing unless the annotation has this value, or is absent if the value is empty.
+    pub(super) fn expected_annotation(mut self, key: &str, value: String) -> Self {
+        self.request.expected_annotations.insert(key.to_owned(), value);
+        self
+    }
+
     /// Adds a topic, which starts as `share.auto.offset.reset` says.
     pub fn add_topic(mut self, topic: impl Into<String>) -> Self {
         self.request.add_topics.push(topic.into());

@@ -1,32 +1,20 @@
 //! Produces the dead letters of a queue back to their source partitions.
-//!
-//! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires.
 
+mod calls;
 mod dead_letters;
-mod originals;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use caudal_proto::batch::{self, Codec, INFLATE_BYTES_MAX};
-use caudal_proto::redrive::{DIGEST_HEADER, PROGRESS_ANNOTATION, Progress, QUEUE_HEADER, digest};
-use caudal_proto::v1::Reason;
+use caudal_proto::redrive::{self, Letters, PROGRESS_ANNOTATION, Plan};
 
+use self::calls::Calls;
 pub use self::dead_letters::DeadLetter;
-use self::originals::Originals;
-use super::{Admin, TopicExport};
-use crate::clock;
-use crate::config::REDRIVE_BYTES;
+use super::Admin;
 use crate::consumer::Isolation;
-use crate::delivery::Delivery;
 use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
-use crate::producer::Producer;
-use crate::record::{NewHeader, NewRecord};
 
-const DEAD_LETTER_PREFIX: &str = "__dlq.errors.";
-
-/// The result of [`Admin::redrive_queue`].
+/// The result of [`Admin::redrive_queue`] and [`Admin::redrive_dead_letter`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Redriven {
@@ -49,7 +37,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading and producing.
     pub async fn redrive_queue(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
-        self.redrive(name, validate_only, false).await
+        self.redrive(name, None, validate_only, false).await
     }
 
     /// Like [`Admin::redrive_queue`], and also produces unverified letters, including those that earlier calls have skipped.
@@ -60,12 +48,44 @@ impl Admin {
     /// # Errors
     /// See [`Admin::redrive_queue`].
     pub async fn redrive_queue_unverified(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
-        self.redrive(name, validate_only, true).await
+        self.redrive(name, None, validate_only, true).await
     }
 
+    /// Like [`Admin::redrive_queue`] for one letter, which later calls of either method omit. `partition` and `offset` are those
+    /// of [`DeadLetter::record`], in the dead letter topic. If the letter has already been redriven, both counts are 0.
+    ///
+    /// # Errors
+    /// See [`Admin::redrive_queue`]. `NotFound` if the queue has no letter there; `Invalid` if 1,000 letters have been retried
+    /// ahead of older ones.
+    pub async fn redrive_dead_letter(
+        &self,
+        name: &str,
+        partition: i32,
+        offset: i64,
+        validate_only: bool,
+    ) -> Result<Redriven, Error> {
+        self.redrive(name, Some(Letters::One { partition, offset }), validate_only, false).await
+    }
+
+    /// Like [`Admin::redrive_dead_letter`], even if the letter is [unverified](Admin::redrive_queue_unverified).
+    ///
+    /// # Errors
+    /// See [`Admin::redrive_dead_letter`].
+    pub async fn redrive_dead_letter_unverified(
+        &self,
+        name: &str,
+        partition: i32,
+        offset: i64,
+        validate_only: bool,
+    ) -> Result<Redriven, Error> {
+        self.redrive(name, Some(Letters::One { partition, offset }), validate_only, true).await
+    }
+
+    /// Without `letters`, redrives all up to the present end.
     async fn redrive(
         &self,
         name: &str,
+        letters: Option<Letters>,
         validate_only: bool,
         with_unverified: bool,
     ) -> Result<Redriven, Error> {
@@ -77,208 +97,44 @@ impl Admin {
             ));
         };
         let metadata = topic_metadata(self.client(), topic).await?;
-        let id = metadata.id;
-        let partitions: Vec<i32> = metadata.partitions.iter().map(|partition| partition.partition).collect();
-        let ends = self.list_end_offsets(topic, &partitions, Isolation::Committed).await?;
-        let mut redrive = Redrive {
-            admin: self,
-            queue: name,
-            sources: BTreeMap::new(),
-            dead_letters: self.export_from(topic, id),
-            originals: BTreeMap::new(),
-            verified: BTreeSet::new(),
-            with_unverified,
-            producer: None,
-            progress: Progress::parse(
-                id.to_string(),
-                queue.annotations.get(PROGRESS_ANNOTATION).map_or("", String::as_str),
-            ),
-            result: Redriven { dead_letter_topic: topic.to_owned(), records: 0, skipped: 0 },
+        let letters = match letters {
+            Some(Letters::One { partition, .. }) if !(0..metadata.count()).contains(&partition) => {
+                let message = format!("dead letter topic {topic:?} has no partition {partition}");
+                return Err(Error::new(ErrorKind::NotFound, message));
+            }
+            Some(letters) => letters,
+            None => self.all_letters(topic, metadata.count()).await?,
         };
+        let mut sources = BTreeMap::new();
+        let mut topics = BTreeMap::from([(topic.to_owned(), self.export_from(topic, metadata.id))]);
         for source in queue.topics.iter().filter(|source| !source.deleted) {
-            redrive.sources.insert(&source.topic, self.partitions(&source.topic).await?.len());
-            if self.client().security().is_some() {
-                let originals = Originals::new(self.export_from(&source.topic, source.topic_id));
-                redrive.originals.insert(&source.topic, originals);
-            }
+            sources.insert(source.topic.clone(), self.partitions(&source.topic).await?.len());
+            topics.insert(source.topic.clone(), self.export_from(&source.topic, source.topic_id));
         }
-        if !validate_only {
-            // A user who cannot store the progress would produce the same records on every attempt.
-            redrive.save(true).await?;
-            redrive.producer = Some(self.client().producer().build().await?);
-        }
-        for (partition, end) in ends {
-            redrive.partition(partition, end?.offset.unwrap_or(0)).await?;
-        }
-        Ok(redrive.result)
-    }
-}
-
-struct Redrive<'a> {
-    admin: &'a Admin,
-    queue: &'a str,
-    /// The queue's topics and their partition counts. A forged dead letter must not cause a write anywhere else.
-    sources: BTreeMap<&'a str, usize>,
-    /// Empty without TLS: on such a cluster, every client may write to every topic.
-    originals: BTreeMap<&'a str, Originals>,
-    /// The originals of this call's letters. Each is produced once, however often its letter was copied.
-    verified: BTreeSet<(String, i32, i64)>,
-    with_unverified: bool,
-    dead_letters: TopicExport,
-    /// `None` in a dry run.
-    producer: Option<Producer>,
-    progress: Progress,
-    result: Redriven,
-}
-
-impl Redrive<'_> {
-    async fn partition(&mut self, partition: i32, end: i64) -> Result<(), Error> {
-        let done = self.progress.offsets.get(&partition).copied().unwrap_or(0);
-        let skipped = self.progress.unverified.get(&partition).filter(|_| self.with_unverified);
-        let mut next = skipped.map_or(done, |skipped| done.min(*skipped));
-        while next < end {
-            let read = self.dead_letters.read(partition, next, REDRIVE_BYTES).await?;
-            let until = read.next_offset.max(read.log_start).min(end);
-            let (mut sent, records_before) = (Vec::new(), self.result.records);
-            let mut result = match until > next {
-                true => self.send_batches(partition, &read.batches, &mut next, until, &mut sent).await,
-                false => Err(Error::new(ErrorKind::Busy, "the leader returned no records: try again")),
-            };
-            let must_save = self.producer.is_some() && (self.result.records > records_before || next == end);
-            for (offset, delivery) in sent {
-                if let Err(error) = delivery.await {
-                    (next, result) = (offset, Err(error));
-                    break;
-                }
-            }
-            self.progress.offsets.insert(partition, next.max(done));
-            if self.with_unverified {
-                self.progress.unverified.remove(&partition);
-                self.progress.unverified.extend((next < done).then_some((partition, next)));
-            }
-            if must_save {
-                self.save(false).await?;
-            }
-            let topic = &self.result.dead_letter_topic;
-            result.map_err(|error| {
-                error.about(format_args!("cannot redrive offset {next} of {topic}:{partition}"))
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Moves `next` to `until`, or to the record that failed.
-    async fn send_batches(
-        &mut self,
-        partition: i32,
-        batches: &[Bytes],
-        next: &mut i64,
-        until: i64,
-        sent: &mut Vec<(i64, Delivery)>,
-    ) -> Result<(), Error> {
-        let damaged = |error: batch::Error| Error::new(ErrorKind::Damaged, error.to_string());
-        for bytes in batches {
-            for record in batch::records(bytes, INFLATE_BYTES_MAX).map_err(damaged)? {
-                let record = record.map_err(damaged)?;
-                if (*next..until).contains(&record.offset) {
-                    *next = record.offset;
-                    sent.extend(
-                        self.send(partition, &record).await?.map(|delivery| (record.offset, delivery)),
-                    );
-                    *next += 1;
-                }
-            }
-        }
-        *next = until;
-        Ok(())
-    }
-
-    async fn send(&mut self, from: i32, letter: &batch::Record) -> Result<Option<Delivery>, Error> {
-        let headers: Vec<_> = letter.headers.iter().collect();
-        if origin(&headers, "group") != Some(self.queue) {
-            return Ok(None);
-        }
-        let is_new = self.progress.offsets.get(&from).is_none_or(|done| *done <= letter.offset);
-        let offset =
-            origin(&headers, "offset").and_then(|text| text.parse::<i64>().ok()).filter(|it| *it >= 0);
-        let Some(((topic, partition), headers)) =
-            self.source(&headers).zip(headers_of_copy(&headers, self.queue))
-        else {
-            self.result.skipped += u64::from(is_new);
-            return Ok(None);
+        let plan = Plan {
+            queue: name.to_owned(),
+            dead_letter_topic: topic.to_owned(),
+            topic_id: metadata.id.to_string(),
+            annotation: queue.annotations.get(PROGRESS_ANNOTATION).cloned().unwrap_or_default(),
+            sources,
+            // Without TLS, every client may write to every topic.
+            must_verify: self.client().security().is_some(),
+            with_unverified,
+            validate_only,
         };
-        if let Some(originals) = self.originals.get_mut(topic) {
-            if let Some(offset) = offset
-                && originals.has(partition, offset, letter).await?
-            {
-                if !is_new || !self.verified.insert((topic.to_owned(), partition, offset)) {
-                    return Ok(None);
-                }
-            } else if !self.with_unverified {
-                self.progress.unverified.entry(from).or_insert(letter.offset);
-                self.result.skipped += 1;
-                return Ok(None);
-            }
+        let producer = if validate_only { None } else { Some(self.client().producer().build().await?) };
+        let calls = Calls { admin: self.clone(), queue: name.to_owned(), topics, producer };
+        let counts = redrive::run(&calls, plan, letters).await?;
+        let skipped = counts.invalid + counts.unverified;
+        Ok(Redriven { dead_letter_topic: topic.to_owned(), records: counts.records, skipped })
+    }
+
+    async fn all_letters(&self, topic: &str, partition_count: i32) -> Result<Letters, Error> {
+        let partitions: Vec<i32> = (0..partition_count).collect();
+        let mut ends = Vec::new();
+        for (partition, end) in self.list_end_offsets(topic, &partitions, Isolation::Committed).await? {
+            ends.push((partition, end?.offset.unwrap_or(0)));
         }
-        self.result.records += 1;
-        let Some(producer) = &self.producer else { return Ok(None) };
-        let (key, value, now_ms) = (letter.key.as_deref(), letter.value.as_deref(), clock::wall_ms());
-        let digest = digest(
-            (topic, partition),
-            now_ms,
-            [key, value],
-            headers.iter().map(|it| (it.key.as_bytes(), it.value)),
-        );
-        let headers =
-            [&headers[..], &[NewHeader { key: DIGEST_HEADER, value: Some(digest.as_bytes()) }]].concat();
-        let record = NewRecord { key, value, ..NewRecord::to(topic) };
-        let record = record.partition(partition).timestamp_ms(now_ms).headers(&headers);
-        match producer.send(record).await {
-            // The topic may have accepted the original because it was compressed.
-            Err(error) if error.reason() == Some(Reason::MessageTooLarge) => {
-                producer.flush().await?;
-                let compressing = self.admin.client().producer().codec(Codec::Zstd).build().await?;
-                compressing.send(record).await?.await?;
-                Ok(None)
-            }
-            sent => sent.map(Some),
-        }
+        Ok(Letters::Before(ends))
     }
-
-    fn source<'h>(&self, headers: &'h Headers) -> Option<(&'h str, i32)> {
-        let (topic, partition) =
-            (origin(headers, "topic")?, origin(headers, "partition")?.parse::<i32>().ok()?);
-        (usize::try_from(partition).ok()? < *self.sources.get(topic)?).then_some((topic, partition))
-    }
-
-    async fn save(&self, validate_only: bool) -> Result<(), Error> {
-        let change = self.admin.alter_queue(self.queue).annotation(PROGRESS_ANNOTATION, self.progress.text());
-        change.validate_only(validate_only).apply().await.map(drop)
-    }
-}
-
-type Headers = [(Bytes, Option<Bytes>)];
-
-/// The value of the last header `__dlq.errors.NAME`.
-fn origin<'h>(headers: &'h Headers, name: &str) -> Option<&'h str> {
-    let (_, value) = headers
-        .iter()
-        .rfind(|(key, _)| key.strip_prefix(DEAD_LETTER_PREFIX.as_bytes()) == Some(name.as_bytes()))?;
-    std::str::from_utf8(value.as_ref()?).ok()
-}
-
-fn is_bookkeeping(header: &str) -> bool {
-    header.starts_with(DEAD_LETTER_PREFIX) || [QUEUE_HEADER, DIGEST_HEADER].contains(&header)
-}
-
-fn headers_of_copy<'h>(headers: &'h Headers, queue: &'h str) -> Option<Vec<NewHeader<'h>>> {
-    let mut kept = Vec::new();
-    for (key, value) in headers {
-        let key = std::str::from_utf8(key).ok()?;
-        if !is_bookkeeping(key) {
-            kept.push(NewHeader { key, value: value.as_deref() });
-        }
-    }
-    kept.push(NewHeader { key: QUEUE_HEADER, value: Some(queue.as_bytes()) });
-    Some(kept)
 }

@@ -1,6 +1,6 @@
 //! Redriving dead letters.
 
-use caudal_client::{Codec, Header, NewHeader, NewRecord};
+use caudal_client::{Codec, ErrorKind, Header, NewHeader, NewRecord};
 
 use super::{DEAD_LETTERS, Jobs, drained, next};
 use caudal_tests::queues::noise;
@@ -47,6 +47,63 @@ async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
         );
     }
     assert_eq!(fixture.ok("consume --queue other -e"), "v\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_letter_that_was_retried_singly_is_not_listed_counted_or_redriven() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.reject_all("abc").await;
+    for (flags, records) in [("--dry-run", 1), ("", 1), ("", 0)] {
+        assert_eq!(fixture.json(("queue redrive jobs --letter 0@1", flags))["records"], records, "{flags}");
+    }
+    let listed = fixture.ok("queue dead-letters jobs");
+    let letters: Vec<_> = listed.lines().filter_map(|line| line.split_whitespace().next()).collect();
+    assert_eq!(letters, ["LETTER", "0@0", "0@2"]);
+    let admin = fixture.client.admin();
+    assert_eq!(admin.describe_queue_with_dead_letters("jobs").await.unwrap().2, Some(2));
+    assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
+    assert_eq!(fixture.json("queue redrive jobs --letter 0@2")["records"], 0);
+    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcbac");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_retries_of_single_letters_are_all_remembered() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.reject_all("abcdefghi").await;
+    let mut retries = tokio::task::JoinSet::new();
+    for offset in 1..9 {
+        let admin = fixture.client.admin();
+        retries
+            .spawn(async move { admin.redrive_dead_letter("jobs", 0, offset, false).await.unwrap().records });
+    }
+    assert_eq!(retries.join_all().await, [1; 8]);
+    assert_eq!(fixture.json("queue redrive jobs")["records"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_valid_letter_of_the_queue_is_retried_singly() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.ok("topic create payroll");
+    write_letter(&fixture, ["other", "tasks", "0"], "bad").await;
+    write_letter(&fixture, ["jobs", "payroll", "0"], "bad").await;
+    for (partition, offset) in [(0, 0), (0, 2), (0, 99), (1, 0)] {
+        let error =
+            fixture.client.admin().redrive_dead_letter("jobs", partition, offset, false).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotFound, "{error}");
+    }
+    assert!(fixture.fails("queue redrive jobs --letter 0@1", 4).contains("skipped 1 dead letter"));
+    assert!(fixture.fails("queue redrive jobs --letter tasks:0@1", 2).contains("such as 0@17"));
+    assert_eq!(fixture.ok("consume tasks payroll -e"), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_dead_letters_shows_the_end_of_a_long_key() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    let key = format!("{}/order-17", "tenant".repeat(20));
+    produce(&fixture, NewRecord::to("tasks").key(&key).value("v"), &[]).await;
+    next(&fixture.receiver().await).await.reject().await.unwrap();
+    drained(&fixture.client).await;
+    assert!(fixture.ok("queue dead-letters jobs").contains("tenant/order-17"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -85,3 +85,18 @@ async fn a_loop_of_dead_letter_topics_ends_and_keeps_the_record() {
     setup.service().alter_queue(unset).await.unwrap();
     assert_eq!(values(&setup.receive("q", 1).await), ["a"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_expects_another_annotation_is_not_applied() {
+    let setup = Setup::start(&[]).await;
+    for (expected, new, result) in [("", "1", "1"), ("", "2", "1"), ("0", "2", "1"), ("1", "2", "2")] {
+        let request = v1::AlterQueueRequest {
+            queue: "q".into(),
+            annotations: [("progress".into(), new.into())].into(),
+            expected_annotations: [("progress".into(), expected.into())].into(),
+            ..Default::default()
+        };
+        let queue = setup.service().alter_queue(request).await.unwrap().into_inner();
+        assert_eq!(queue.annotations["progress"], result);
+    }
+}

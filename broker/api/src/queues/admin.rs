@@ -42,6 +42,11 @@ fn audited<'a>(
     format!("topics {topics}, keys {keys}, settings {:?}", BTreeMap::from_iter(settings))
 }
 
+fn has_expected_annotations(definition: &Definition, request: &v1::AlterQueueRequest) -> bool {
+    let value_of = |key: &String| definition.annotations.get(key).map_or("", String::as_str);
+    request.expected_annotations.iter().all(|(key, expected)| value_of(key) == expected)
+}
+
 impl RequestContext {
     /// # Errors
     /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
@@ -98,6 +103,9 @@ impl RequestContext {
             let removed: BTreeSet<&String> = remove_topics.iter().collect();
             loop {
                 let mut definition = self.definition(name).await?;
+                if !has_expected_annotations(&definition, &request) {
+                    return Ok(self.shown_queue(name, &definition));
+                }
                 definition.topics.retain(|topic| !removed.contains(&topic.name));
                 definition.owner = owner.clone().unwrap_or(definition.owner);
                 definition.settings.retain(|key, _| !reset.contains(key));

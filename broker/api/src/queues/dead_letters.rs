@@ -146,7 +146,7 @@ impl Mover {
         letters.iter_mut().for_each(|letter| self.add_reason(letter, target.config.max_message_bytes));
         for (partition, letters) in batches(&target, letters) {
             let (dead, records): (Vec<_>, Vec<_>) = letters.into_iter().unzip();
-            let data = match self.encode(records, target.config.max_message_bytes).await {
+            let data = match encode(&self.context, records, target.config.max_message_bytes).await {
                 Ok(data) => data,
                 Err(refusal) => {
                     self.error = Some(refusal.to_string());
@@ -186,24 +186,6 @@ impl Mover {
         if size(record) > limit {
             record.headers.pop();
         }
-    }
-
-    /// Compresses a letter that may not fit otherwise: its source topic has only checked the compressed size.
-    async fn encode(&self, records: Vec<v1::Record>, limit: usize) -> Result<Data, Refusal> {
-        if records.iter().map(size).sum::<usize>() <= limit {
-            return Ok(Data::Records(v1::PlainRecords { records }));
-        }
-        let now = self.context.clock.now();
-        let compress = move || -> Result<Data, Refusal> {
-            let plain = plain_records(&records, now)?;
-            let fits = plain.len() <= limit;
-            Ok(Data::Batch(if fits {
-                plain
-            } else {
-                batch::recompress(&plain, Codec::Zstd, INFLATE_BYTES_MAX)?
-            }))
-        };
-        self.context.offload(compress).await?
     }
 
     async fn letters(&mut self, definition: &Definition, dead: &[DeadRecord]) -> Vec<Letter> {
@@ -279,8 +261,26 @@ impl Mover {
     }
 }
 
+/// Compresses a record that may not fit otherwise: its source topic has only checked the compressed size.
+pub(super) async fn encode(
+    context: &RequestContext,
+    records: Vec<v1::Record>,
+    limit: usize,
+) -> Result<Data, Refusal> {
+    if records.iter().map(size).sum::<usize>() <= limit {
+        return Ok(Data::Records(v1::PlainRecords { records }));
+    }
+    let now = context.clock.now();
+    let compress = move || -> Result<Data, Refusal> {
+        let plain = plain_records(&records, now)?;
+        let fits = plain.len() <= limit;
+        Ok(Data::Batch(if fits { plain } else { batch::recompress(&plain, Codec::Zstd, INFLATE_BYTES_MAX)? }))
+    };
+    context.offload(compress).await?
+}
+
 /// At least the size of an uncompressed batch with this record.
-fn size(record: &v1::Record) -> usize {
+pub(super) fn size(record: &v1::Record) -> usize {
     record.encoded_len() + 2 * HEADER_BYTES
 }
 

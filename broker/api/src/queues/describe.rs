@@ -14,12 +14,12 @@ use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use uuid::Uuid;
 
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
 use super::owner::{mark_if_blocked, push_host};
 use super::positions::{end_of, partitions_of};
+use super::redrive::progress_id;
 use crate::errors::{Failed, mismatched_reply};
 use crate::groups::coordinator;
 use crate::topics::topic_id_bytes;
@@ -166,35 +166,39 @@ impl RequestContext {
                 status.partitions.iter().map(|it| (it.position.partition, it.next)).collect();
             let partitions = partitions_of(&self.live_topics(&status.definition)).into_iter();
             all.extend(partitions.map(|partition| (partition, next.get(&partition).copied().unwrap_or(0))));
-            all.extend(self.redrive_positions(status).into_iter().flatten());
+            all.extend(self.redrive_positions(status).into_iter().flat_map(|(positions, _)| positions));
         }
         let lookups: Vec<_> = all.iter().map(|&(partition, next)| (partition, At::Offset(next))).collect();
         let logs = self.logs(&lookups, DESCRIBE_WAIT).await;
         all.into_iter().zip(logs).filter(|(_, log)| log.error.is_none()).collect()
     }
 
-    /// Where a redrive would continue in each partition; `None` if there is no dead letter topic that the caller may describe.
-    fn redrive_positions(&self, status: &Status) -> Option<Vec<(Partition, i64)>> {
+    /// Where a redrive would continue in each partition, and its whole progress; `None` if there is no dead letter topic that
+    /// the caller may describe.
+    fn redrive_positions(&self, status: &Status) -> Option<(Vec<(Partition, i64)>, redrive::Progress)> {
         let name = &status.definition.rules.dead_letter_topic;
         let id = self.topic_id(name).filter(|_| self.may(Right::topic(Operation::Describe, name)))?;
         let topic = self.views.topic_by_id(id).filter(|_| status.totals.dead_lettered > 0);
         let annotation =
             status.definition.annotations.get(redrive::PROGRESS_ANNOTATION).map_or("", String::as_str);
-        let offsets =
-            redrive::Progress::parse(Uuid::from_slice(&topic_id_bytes(id)).ok()?.to_string(), annotation)
-                .offsets;
+        let progress = redrive::Progress::parse(progress_id(&topic_id_bytes(id)), annotation);
         let partitions = partitions_of(topic.as_slice()).into_iter();
-        Some(partitions.map(|it| (it, offsets.get(&it.number).copied().unwrap_or(0))).collect())
+        let positions = partitions.map(|it| (it, progress.position(it.number))).collect();
+        Some((positions, progress))
     }
 
     /// An upper bound, because other queues and producers can write to the same topic.
     fn dead_letters(&self, status: &Status, logs: &Logs) -> Option<u64> {
+        let (positions, progress) = self.redrive_positions(status)?;
         let waiting = |position: (Partition, i64)| {
             let log = logs.get(&position)?;
             let offsets = position.1.max(log.log_start).min(log.high_watermark)..log.high_watermark;
-            Some(count_records(&log.sparse(), std::iter::once(offsets)).unsigned_abs())
+            let number = position.0.number;
+            let retried = progress.retried.range((number, offsets.start)..(number, offsets.end)).count();
+            let records = count_records(&log.sparse(), std::iter::once(offsets)).unsigned_abs();
+            Some(records.saturating_sub(retried as u64))
         };
-        let sum: Option<u64> = self.redrive_positions(status)?.into_iter().map(waiting).sum();
+        let sum: Option<u64> = positions.into_iter().map(waiting).sum();
         Some(sum?.min(status.totals.dead_lettered))
     }
 

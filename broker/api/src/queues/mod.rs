@@ -19,6 +19,7 @@ mod positions;
 mod reading;
 mod reasons;
 mod receive;
+mod redrive;
 mod scanner;
 mod settle;
 mod shared_reads;
@@ -36,6 +37,7 @@ use caudal_proto::v1;
 pub use self::dead_letters::headers;
 pub use self::owner::PUSH_ENDPOINT;
 pub use self::receive::Received;
+pub use self::redrive::{DeadLetterTopic, RedriveRequest};
 pub use self::settle::{receiver_token, receiver_token_up_to};
 use crate::RequestContext;
 use crate::groups::coordinator::group;
@@ -51,6 +53,7 @@ pub(crate) struct QueueMemory {
     feeders: feeder::Feeders,
     movers: dead_letters::Movers,
     reasons: reasons::Reasons,
+    redrives: redrive::Redrives,
 }
 
 /// The value of a setting, whether it is set or not.

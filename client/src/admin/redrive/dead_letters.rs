@@ -1,11 +1,10 @@
 //! Lists the dead letters of a queue that have not been redriven.
 
 use caudal_proto::batch::{self, INFLATE_BYTES_MAX};
-use caudal_proto::redrive::{PROGRESS_ANNOTATION, Progress};
+use caudal_proto::redrive::{LETTER_PREFIX, PROGRESS_ANNOTATION, Progress};
 
-use super::DEAD_LETTER_PREFIX;
 use crate::admin::Admin;
-use crate::config::REDRIVE_BYTES;
+use crate::config::DEAD_LETTERS_FETCH_BYTES;
 use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
 use crate::record::{Header, Record};
@@ -34,7 +33,7 @@ pub struct DeadLetter {
 impl DeadLetter {
     /// `None` if the record is not a dead letter of this queue.
     fn parse(record: Record, queue: &str) -> Option<DeadLetter> {
-        let text = |name| str::from_utf8(record.header(&format!("{DEAD_LETTER_PREFIX}{name}"))?).ok();
+        let text = |name| str::from_utf8(record.header(&format!("{LETTER_PREFIX}{name}"))?).ok();
         text("group").filter(|group| *group == queue)?;
         Some(DeadLetter {
             topic: text("topic")?.to_owned(),
@@ -49,7 +48,7 @@ impl DeadLetter {
 }
 
 impl Admin {
-    /// Up to `limit` dead letters of a queue that [`Admin::redrive_queue`] has not reached, by partition and offset.
+    /// Up to `limit` dead letters of a queue that have not been redriven, by partition and offset.
     ///
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading.
@@ -62,9 +61,9 @@ impl Admin {
         let (export, mut letters) = (self.export_from(&topic.name, topic.id), Vec::new());
         let damaged = |error: batch::Error| Error::new(ErrorKind::Damaged, error.to_string());
         for partition in 0..topic.count() {
-            let (mut next, mut end) = (progress.offsets.get(&partition).copied().unwrap_or(0), i64::MAX);
+            let (mut next, mut end) = (progress.position(partition), i64::MAX);
             while next < end && letters.len() < limit {
-                let read = export.read(partition, next, REDRIVE_BYTES).await?;
+                let read = export.read(partition, next, DEAD_LETTERS_FETCH_BYTES).await?;
                 // The end is that of the first read, so that new records cannot keep the call running.
                 end = end.min(read.last_stable_offset);
                 for bytes in &read.batches {
@@ -73,7 +72,7 @@ impl Admin {
                     for record in records {
                         let batch::Record { offset, timestamp, key, value, headers } =
                             record.map_err(damaged)?;
-                        if offset >= next && letters.len() < limit {
+                        if offset >= next && progress.is_pending(partition, offset) && letters.len() < limit {
                             let headers = headers.iter().map(|(key, value)| Header { key, value }).collect();
                             let (topic, timestamp_ms) = (topic.name.clone(), timestamp);
                             let record = Record {

@@ -1,0 +1,69 @@
+//! Reads the headers of a dead letter, and builds the record that retries it.
+
+use bytes::Bytes;
+
+use super::{DIGEST_HEADER, QUEUE_HEADER, digest};
+use crate::batch::Record;
+use crate::v1;
+
+/// The beginning of the headers that a queue adds to a dead letter.
+pub const LETTER_PREFIX: &str = "__dlq.errors.";
+
+/// The value of the last header `__dlq.errors.NAME`, if it is text.
+pub fn letter_header(record: &Record, name: &str) -> Option<String> {
+    let is_named = |key: &Bytes| key.strip_prefix(LETTER_PREFIX.as_bytes()) == Some(name.as_bytes());
+    let (_, value) = record.headers.iter().filter(|(key, _)| is_named(key)).last()?;
+    String::from_utf8(value?.to_vec()).ok()
+}
+
+/// Whether the record claims to be a dead letter of this queue.
+pub fn is_letter_of(record: &Record, queue: &str) -> bool {
+    letter_header(record, "group").is_some_and(|group| group == queue)
+}
+
+/// Whether queues and redrives write the header with this name, as opposed to applications.
+pub fn is_bookkeeping(name: &[u8]) -> bool {
+    name.starts_with(LETTER_PREFIX.as_bytes())
+        || name == QUEUE_HEADER.as_bytes()
+        || name == DIGEST_HEADER.as_bytes()
+}
+
+/// The record that retries a dead letter, and where it must be produced.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Retry {
+    /// The source topic.
+    pub topic: String,
+    /// The source partition.
+    pub partition: i32,
+    /// It must be produced with exactly this timestamp and these headers, or other queues deliver it too.
+    pub record: v1::Record,
+}
+
+impl Retry {
+    /// `None` if the letter names no source, or the name of a header is not UTF-8.
+    pub(super) fn of(letter: &Record, queue: &str, now_ms: i64) -> Option<Retry> {
+        let topic = letter_header(letter, "topic")?;
+        let partition = letter_header(letter, "partition")?.parse().ok()?;
+        let mut headers = Vec::new();
+        for (name, value) in &letter.headers {
+            if !is_bookkeeping(&name) {
+                headers.push(v1::RecordHeader { key: String::from_utf8(name.to_vec()).ok()?, value });
+            }
+        }
+        headers.push(v1::RecordHeader { key: QUEUE_HEADER.to_owned(), value: Some(queue.to_owned().into()) });
+        let digest = digest(
+            (&topic, partition),
+            now_ms,
+            [letter.key.as_deref(), letter.value.as_deref()],
+            headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref())),
+        );
+        headers.push(v1::RecordHeader { key: DIGEST_HEADER.to_owned(), value: Some(digest.into()) });
+        let record = v1::Record {
+            key: letter.key.clone(),
+            value: letter.value.clone(),
+            headers,
+            timestamp_ms: Some(now_ms),
+        };
+        Some(Retry { topic, partition, record })
+    }
+}
