@@ -41,6 +41,8 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     expect(tab.rows("Records")).to_have_count(7)
     tab.open(f"queue?id={quote(queue)}")
     tab.follow("Dead letters")
+    tab.shows("No dead letters wait")
+    tab.follow("Open the topic")
     expect(tab.page.get_by_role("heading", level=1)).to_have_text(failed)
 
 
@@ -93,5 +95,48 @@ def test_a_queue_is_created_and_shows_its_dead_letters(tab, site, topic):
     tab.reload_until("Dead letters that wait")
     tab.follow("Dead letters")
     tab.reload_until("job")
-    tab.follow("0")
+    tab.follow("0@0")
     tab.shows("__dlq.errors.reason", "no such user")
+
+
+def test_failures_are_retried_singly_and_together(tab, site, topic):
+    queue, failed = f"retried {AWKWARD}", f"{topic}-dead"
+    site.must("topic", "create", failed)
+    site.must("queue", "create", queue, "--topic", topic, "--dead-letter-topic", failed, "--max-attempts", "2", "--backoff", "0s:0s")
+    site.produce(topic, ["first", "second", "third", "fourth"])
+    site.caudal("consume", "--queue", queue, "-n", "8", "--exec", 'echo "<b>no stock for $(cat)" >&2; exit 1')
+
+    def work():
+        return site.must("consume", "--queue", queue, "-e", "--exec", "cat; echo").decode().split()
+
+    tab.open(f"queue?id={quote(queue)}")
+    tab.follow("Dead letters")
+    tab.reload_until("0@3")
+    letters = tab.rows("Dead letters")
+    jobs = letters.locator("td:nth-child(4)").all_inner_texts()
+    assert sorted(jobs) == ["first", "fourth", "second", "third"]
+    expect(letters.locator("td:nth-child(5)")).to_have_text(["2"] * 4)
+    expect(letters.locator("td:nth-child(6)")).to_contain_text([f"<b>no stock for {job}" for job in jobs])
+
+    with tab.page.expect_navigation():
+        tab.page.get_by_role("button", name="Retry 0@2").dblclick()
+    tab.shows("Retried 1 dead letter")
+    assert shlex.split(tab.equivalent_command())[1:] == ["queue", "redrive", queue, "--letter", "0@2"]
+    assert work() == [jobs[2]]
+
+    tab.follow("Back to dead letters")
+    expect(letters).to_have_count(3)
+    tab.follow("0@1")
+    expect(tab.page.get_by_role("link", name="Send again")).to_have_count(0)
+    tab.follow("Retry")
+    tab.press("Retry")
+    assert work() == [jobs[1]]
+
+    tab.follow("Back to dead letters")
+    tab.follow("Retry all")
+    tab.shows("This retries 2 dead letters")
+    tab.press("Retry")
+    tab.follow("Back to dead letters")
+    tab.shows("No dead letters wait")
+    site.must("queue", "redrive", queue)
+    assert work() == [jobs[0], jobs[3]]

@@ -121,6 +121,13 @@ impl Response {
         self.header("set-cookie").split(';').next().unwrap_or_default()
     }
 
+    /// The names and values of the hidden fields in the page.
+    pub fn hidden_fields(&self) -> Vec<(&str, &str)> {
+        let inputs = self.body.split("<input type=\"hidden\" name=\"").skip(1);
+        let parts = inputs.map(|input| input.split('"').collect::<Vec<_>>());
+        parts.map(|parts| (parts[0], parts[2])).collect()
+    }
+
     #[track_caller]
     pub fn assert(&self, status: u16, text: &str) {
         assert!(

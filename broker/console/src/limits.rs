@@ -35,6 +35,10 @@ pub(crate) const PARTITIONS_PER_SCAN: i32 = 1000;
 pub(crate) const SCAN_BYTES: usize = 64 << 20;
 pub(crate) const SCAN_MS: u64 = 2000;
 
+/// A retry of dead letters stops after this time, and the page offers to continue. Its last write and its dry run must also fit
+/// into the time of a request.
+pub(crate) const REDRIVE_MS: u64 = 8000;
+
 /// The time for one poll of the live tail, which must keep up with one poll per second.
 pub(crate) const POLL_MS: u64 = 400;
 

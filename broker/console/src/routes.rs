@@ -54,6 +54,7 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Page "/group" => pages::group::page,
     Page "/queues" => pages::queues::page,
     Page "/queue" => pages::queue::page,
+    Page "/queue/dead-letters" => pages::dead_letters::page,
     Page "/schemas" => pages::schemas::list,
     Page "/schema" => pages::schemas::single,
     Page "/transactions" => pages::transactions::list,
@@ -72,6 +73,7 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Change "/group/seek" => changes::seek::handle,
     Change "/group/delete" => changes::delete::group,
     Change "/queue/seek" => changes::queue::seek,
+    Change "/queue/redrive" => changes::redrive::handle,
     Change "/queue/delete" => changes::queue::delete,
     Change "/transaction/abort" => changes::delete::transaction,
 };

@@ -1,6 +1,7 @@
 //! The console over HTTP: who reaches it, and what they may see. `tests/console/` drives its pages with a browser.
 
 mod connections;
+mod dead_letters;
 mod exposure;
 mod import_mode;
 mod login;

@@ -13,13 +13,18 @@ use caudal_tests::sdk;
 const EXISTING: [&str; 2] = ["secret-topic", "secret-id"];
 const ABSENT: [&str; 2] = ["absent-topic", "absent-id"];
 
-/// Three brokers with a record, a group, a queue, an open transaction, users and an ACL. Each has a name that begins with `secret`.
+/// Three brokers with a record, a group, a queue with a dead letter, an open transaction, users and an ACL. Each has a name that begins with `secret`.
 async fn with_secrets() -> Cluster {
     let [topic, id] = EXISTING;
-    let cluster = Fixture::new().secured().topic(topic).cluster(3);
+    let cluster = Fixture::new().secured().topic(topic).topic("secret-dead").cluster(3);
     cluster.input("secret-record\n").ok(["produce", topic, "-k", "secret-record", "-H", "h=secret-record"]);
     cluster.ok(["group", "seek", id, "--to", "start", "--topic", topic, "--execute"]);
-    cluster.ok(["queue", "create", &format!("{id}-queue"), "--topic", topic]);
+    let queue = format!("{id}-queue");
+    cluster.ok(["queue", "create", &queue, "--topic", topic, "--dead-letter-topic", "secret-dead"]);
+    cluster.run(["consume", "--queue", &queue, "-n", "1", "--exec", "exit 65"]);
+    wait::until("the dead letter is written", || {
+        wait::contains(cluster.ok("consume secret-dead -e"), "secret-record")
+    });
     let schema = r#"{"type":"fixed","name":"secret","size":1}"#;
     cluster.input(schema).ok(format!("schema register {id}-value -"));
     create_user(&cluster, "secret-admin --admin");
@@ -60,13 +65,6 @@ fn request(client: &Client, route: &Route, [topic, id]: [&str; 2], more: &[(&str
     wait::until("the response is final", || wait::that(send(), |response| response.status != 503))
 }
 
-/// The names and values of the hidden fields in a page.
-fn hidden_fields(page: &str) -> Vec<(&str, &str)> {
-    let inputs = page.split("<input type=\"hidden\" name=\"").skip(1);
-    let parts = inputs.map(|input| input.split('"').collect::<Vec<_>>());
-    parts.map(|parts| (parts[0], parts[2])).collect()
-}
-
 /// Calls `check` with each route, and with the form that applies its change for an administrator.
 fn each_route(cluster: &Cluster, check: impl Fn(&Route, &[(&str, &str)])) {
     let state = || {
@@ -80,7 +78,7 @@ fn each_route(cluster: &Cluster, check: impl Fn(&Route, &[(&str, &str)])) {
         assert_eq!(preview.status, 200, "the test's request must be valid for {route:?}: {}", preview.body);
         let id = name_for(&route, EXISTING[1]);
         let name = if route.path.contains("{topic}") { EXISTING[0] } else { &id };
-        check(&route, &[&hidden_fields(&preview.body)[..], &[("step", "apply"), ("confirm", name)]].concat());
+        check(&route, &[&preview.hidden_fields()[..], &[("step", "apply"), ("confirm", name)]].concat());
     }
     assert_eq!(state(), before);
     assert!(!cluster.ok("topic list").contains("planted"));

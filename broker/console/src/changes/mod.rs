@@ -10,6 +10,7 @@ pub(crate) mod create_queue;
 pub(crate) mod delete;
 pub(crate) mod produce;
 pub(crate) mod queue;
+pub(crate) mod redrive;
 pub(crate) mod register;
 pub(crate) mod seek;
 pub(crate) mod trim;

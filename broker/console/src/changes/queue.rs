@@ -16,7 +16,7 @@ use crate::view::text::plural;
 
 const POSITIONS: [(&str, &str); 3] = [("start", "The oldest record"), ("end", "The end"), ("time", "A time")];
 
-fn change<'a>(call: &'a Call, title: &'a str, page: &str, fields: Option<Markup>) -> Change<'a> {
+pub(super) fn change<'a>(call: &'a Call, title: &'a str, page: &str, fields: Option<Markup>) -> Change<'a> {
     let name = call.parameters.text("id");
     let url = |page| call.options.queue_url(name, page);
     let parents = vec![("Queues".to_owned(), call.options.url("/queues")), (name.to_owned(), url(""))];

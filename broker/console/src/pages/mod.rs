@@ -3,6 +3,7 @@
 mod addresses;
 pub(crate) mod audit;
 mod balancer;
+pub(crate) mod dead_letters;
 pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod overview;

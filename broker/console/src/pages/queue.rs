@@ -59,7 +59,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let dead_letters = setting(&queue, keys::DEAD_LETTER_TOPIC);
     let actions = html! {
         @if !dead_letters.is_empty() && call.context.may(Right::topic(Operation::Read, dead_letters)) {
-            a.button href=(call.options.topic_url(dead_letters, "")) { "Dead letters" }
+            a.button href=(url("/dead-letters")) { "Dead letters" }
         }
         @if call.offers(Right::group(Operation::Read, name)) { a.button href=(url("/seek")) { "Seek" } }
         @if call.offers(Right::group(Operation::Delete, name)) { a.button.danger href=(url("/delete")) { "Delete queue" } }

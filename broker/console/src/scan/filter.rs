@@ -1,10 +1,11 @@
-//! What a search looks for: a text, a regular expression, or `field = value`.
+//! What a search looks for: a text, a regular expression, `field = value`, or the dead letters of a queue.
 
 use std::fmt::Write;
 use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_proto::batch::Record;
+use caudal_proto::redrive::{Progress, is_letter_of};
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::decode::{Decoder, Part};
@@ -37,6 +38,11 @@ enum Test {
         value: String,
         is_quoted: bool,
     },
+    /// A dead letter of this queue that has not been redriven.
+    PendingLetter {
+        queue: String,
+        progress: Progress,
+    },
 }
 
 impl Filter {
@@ -63,6 +69,11 @@ impl Filter {
         }))
     }
 
+    pub(crate) fn pending_letters(queue: &str, progress: Progress) -> Filter {
+        let test = Test::PendingLetter { queue: queue.to_owned(), progress };
+        Filter { test, in_key: false, in_value: false, in_headers: false, decoder: None }
+    }
+
     /// Searches the JSON of the keys and values that have a schema.
     pub(super) fn decoding(self, decoder: Option<Arc<Decoder>>) -> Filter {
         Filter { decoder, ..self }
@@ -73,7 +84,10 @@ impl Filter {
         json.as_deref().map(str::as_bytes).or(part.of(record)).is_some_and(|bytes| self.test.passes(bytes))
     }
 
-    pub(crate) fn matches(&self, record: &Record) -> bool {
+    pub(crate) fn matches(&self, partition: i32, record: &Record) -> bool {
+        if let Test::PendingLetter { queue, progress } = &self.test {
+            return progress.is_pending(partition, record.offset) && is_letter_of(record, queue);
+        }
         let header = |name: &[u8], content: Option<&[u8]>| match &self.test {
             Test::Field { path, value, .. } => {
                 let is_equal = |bytes: &[u8]| bytes == value.as_bytes();
@@ -112,6 +126,7 @@ impl Test {
     fn passes(&self, bytes: &[u8]) -> bool {
         match self {
             Test::Pattern(regex) => in_either_form(bytes, |bytes| regex.is_match(bytes)),
+            Test::PendingLetter { .. } => false,
             Test::Field { path, value, is_quoted } => str::from_utf8(bytes).is_ok_and(|text| {
                 json::has_field(text, path, |token, text| match token {
                     Token::String => json::unquoted(text).is_some_and(|text| text == *value),
@@ -173,7 +188,7 @@ mod tests {
         builder.push(0, Some(b"\xffuser-7"), Some(value.as_bytes()), [("trace", Some(&b"abc"[..]))]).unwrap();
         let batch = builder.finish(Codec::None, None).unwrap();
         let record = records(&batch, 0).unwrap().next().unwrap().unwrap();
-        Filter::parse(text, kind, part).unwrap().unwrap().matches(&record)
+        Filter::parse(text, kind, part).unwrap().unwrap().matches(0, &record)
     }
 
     #[test]
@@ -196,7 +211,7 @@ mod tests {
         builder.push(0, Some(written), Some(written), headers).unwrap();
         let record =
             records(&builder.finish(Codec::None, None).unwrap(), 0).unwrap().next().unwrap().unwrap();
-        let finds = |text, kind, part| Filter::parse(text, kind, part).unwrap().unwrap().matches(&record);
+        let finds = |text, kind, part| Filter::parse(text, kind, part).unwrap().unwrap().matches(0, &record);
         for (part, _) in PARTS {
             for text in ["josé", "CAFÉ", "😀", "a/b \"c\"", r"Jos\u00e9"] {
                 assert!(finds(text, "text", part), "{text} in {part}");

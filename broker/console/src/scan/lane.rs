@@ -176,7 +176,7 @@ impl Lane {
         while let Some(record) = take(&mut decoded.records) {
             self.pass(record.offset..record.offset + 1);
             self.timestamp = Some(record.timestamp);
-            if plan.filter.as_ref().is_none_or(|filter| filter.matches(&record)) {
+            if plan.filter.as_ref().is_none_or(|filter| filter.matches(self.partition, &record)) {
                 self.matches.push_back(record);
             }
             if self.matches.len() == plan.limit || (plan.filter.is_some() && budget.is_late()) {

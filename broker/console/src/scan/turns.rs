@@ -24,11 +24,19 @@ impl Turns {
 
     pub(super) async fn take(&self, query: &Query) -> Result<OwnedSemaphorePermit, Failure> {
         let is_search = query.filter.is_some() && query.origin != Origin::Tail;
-        let turns = Arc::clone(if is_search { &self.searches } else { &self.others });
-        let turn = tokio::time::timeout(SCAN_WAIT, turns.acquire_owned()).await;
-        let busy = "this broker is busy with other searches: try again in a moment";
-        turn.ok().and_then(Result::ok).ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, busy))
+        wait_for_turn(if is_search { &self.searches } else { &self.others }).await
     }
+
+    /// For other work that reads as much as a search.
+    pub(crate) async fn take_for_search(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        wait_for_turn(&self.searches).await
+    }
+}
+
+async fn wait_for_turn(turns: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Failure> {
+    let turn = tokio::time::timeout(SCAN_WAIT, Arc::clone(turns).acquire_owned()).await;
+    let busy = "this broker is busy with other searches: try again in a moment";
+    turn.ok().and_then(Result::ok).ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, busy))
 }
 
 #[tokio::test(start_paused = true)]

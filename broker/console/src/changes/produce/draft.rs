@@ -7,6 +7,7 @@ use caudal_broker_api::errors::shown;
 use caudal_display::escape::is_plain;
 use caudal_display::size::show_size;
 use caudal_proto::batch::Record;
+use caudal_proto::redrive::is_bookkeeping;
 use caudal_proto::v1;
 
 use crate::changes::command::{Command, word};
@@ -17,7 +18,8 @@ use crate::url::{Parameters, from_hex};
 /// The values of the fields that select a format, with their labels.
 pub(super) const ENCODINGS: [(&str, &str); 3] = [("text", "Text"), ("hex", "Hex"), ("base64", "Base64")];
 
-/// The contents of the form for a copy of a record. Submitting them produces the same bytes.
+/// The contents of the form for a copy of a record. Submitting them produces the same bytes, without the headers that
+/// would make the copy a dead letter or a redriven record.
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub key: String,
@@ -54,12 +56,10 @@ impl Fields {
             Some(value) => encoded(value, as_text(value, true).is_some()),
             None => (String::new(), "null"),
         };
-        let are_text = record
-            .headers
-            .iter()
-            .all(|(_, value)| value.is_none_or(|value| as_text(&value, false).is_some()));
+        let kept = || record.headers.iter().filter(|(name, _)| !is_bookkeeping(name));
+        let are_text = kept().all(|(_, value)| value.is_none_or(|value| as_text(&value, false).is_some()));
         let mut headers = String::new();
-        for (name, value) in record.headers.iter() {
+        for (name, value) in kept() {
             let name = as_text(&name, false).filter(|name| !name.trim().is_empty() && !name.contains('='));
             headers += name.ok_or_else(|| {
                 cannot("the name of a header is empty, or contains = or a control character")

@@ -7,7 +7,7 @@ use crate::scan::decode::Decoded;
 use crate::view::text::visible;
 
 /// The JSON if there is any, or else the stored bytes.
-pub(super) fn shown<'a>(decoded: &'a Decoded, stored: Option<&'a [u8]>) -> Option<&'a [u8]> {
+pub(crate) fn shown<'a>(decoded: &'a Decoded, stored: Option<&'a [u8]>) -> Option<&'a [u8]> {
     if let Some(Ok(json)) = decoded { Some(json.text.as_bytes()) } else { stored }
 }
 

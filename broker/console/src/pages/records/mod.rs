@@ -1,7 +1,7 @@
 //! The records of a topic: the list with its search and live tail, and a single record.
 
 pub(super) mod coverage;
-mod decoded;
+pub(super) mod decoded;
 pub(crate) mod list;
 mod rows;
 pub(crate) mod single;

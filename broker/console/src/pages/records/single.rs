@@ -9,6 +9,7 @@ use super::decoded::{origin, shown};
 use crate::call::Call;
 use crate::changes::Command;
 use crate::limits::DETAIL_BYTES;
+use crate::pages::dead_letters;
 use crate::reply::{Failure, Outcome, Reply};
 use crate::scan::decode::Decoded;
 use crate::scan::{Origin, Query};
@@ -62,7 +63,9 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     if key.is_some() || value.is_some() {
         consume = consume.flag("--decode");
     }
+    let letter = dead_letters::details(call, partition, &record).await;
     let body = html! {
+        @if let Some(letter) = &letter { (letter.notice) }
         (figures(&[("Partition", &partition), ("Offset", &offset), ("Time (UTC)", &time(record.timestamp))]))
         (part(call, ("Key", "key"), record.key.as_deref(), &key, &url))
         (part(call, ("Value", "value"), record.value.as_deref(), &value, &url))
@@ -73,7 +76,8 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     };
     let actions = html! {
         a.button href=(url("").with("from", "offset")) { "Show in topic" }
-        @if call.offers(Right::topic(Operation::Write, topic)) { a.button href=(url("/produce")) { "Send again" } }
+        @if let Some(letter) = &letter { (letter.action) }
+        @else if call.offers(Right::topic(Operation::Write, topic)) { a.button href=(url("/produce")) { "Send again" } }
     };
     let parents = vec![
         ("Topics".to_owned(), call.options.url("/topics")),

@@ -1,0 +1,161 @@
+//! Retries one dead letter of a queue, or all of them.
+
+use caudal_broker_api::queues::{DeadLetterTopic, RedriveRequest};
+use caudal_broker_api::topics::topic_id_bytes;
+use caudal_proto::redrive::{Counts, Letters};
+use caudal_proto::v1;
+use caudal_proto::v1::list_offsets_item::At;
+use maud::{Markup, html};
+
+use super::queue::change;
+use super::{Command, Effect};
+use crate::call::Call;
+use crate::limits::{READ_PATIENCE, REDRIVE_MS, SCAN_MS};
+use crate::reply::{Failure, Outcome};
+use crate::scan::Cursor;
+use crate::url::{Url, hex};
+use crate::view::text::plural;
+use crate::view::widgets::{Tone, notice};
+
+pub(crate) async fn handle(call: &Call) -> Outcome {
+    let name = call.parameters.text("id");
+    let without =
+        || Failure::invalid(format!("queue {name} has no dead letter topic, so there is nothing to retry"));
+    let target = call.context.dead_letter_topic(name).await?.ok_or_else(without)?;
+    let selection = select(call, &target).await?;
+    let mut change = change(call, "Retry", "/redrive", None);
+    change.parents.push(("Dead letters".to_owned(), call.options.queue_url(name, "/dead-letters")));
+    change.respond(|validate_only| run(call, &target, &selection, validate_only)).await
+}
+
+/// The letters of a request, and the parameter that keeps them the same if the request is repeated.
+struct Selection {
+    letters: Letters,
+    pin: (&'static str, String),
+}
+
+async fn select(call: &Call, target: &DeadLetterTopic) -> Result<Selection, Failure> {
+    let topic_id = topic_id_bytes(target.topic.id);
+    if call.parameters.get("offset").is_some() {
+        if call.parameters.get("topic_id").is_some_and(|submitted| submitted != hex(&topic_id)) {
+            return Err(Failure::recreated(&target.topic.name));
+        }
+        let partition = i32::from(call.parameters.required::<u16>("partition", "partition")?);
+        let offset = call.parameters.required("offset", "offset")?;
+        return Ok(Selection {
+            letters: Letters::One { partition, offset },
+            pin: ("topic_id", hex(&topic_id)),
+        });
+    }
+    // Without the ends, a form that is submitted again would also retry the letters that have failed again.
+    let until = match Cursor::parse(call.parameters.text("until"))? {
+        Some(until) if until.topic_id != topic_id => return Err(Failure::recreated(&target.topic.name)),
+        Some(until) => until,
+        None => present_ends(call, target).await?,
+    };
+    let partitions = 0..target.topic.partition_count();
+    let ends = partitions.zip(&until.offsets).map(|(partition, end)| (partition, end.unwrap_or(0))).collect();
+    Ok(Selection { letters: Letters::Before(ends), pin: ("until", until.to_string()) })
+}
+
+async fn present_ends(call: &Call, target: &DeadLetterTopic) -> Result<Cursor, Failure> {
+    let topic_id = topic_id_bytes(target.topic.id);
+    let mut items = Vec::new();
+    for partition in 0..target.topic.partition_count() {
+        items.push(v1::ListOffsetsItem {
+            topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id.clone())) }),
+            partition: Some(partition),
+            at: Some(At::Anchor(v1::OffsetAnchor::End.into())),
+        });
+    }
+    let mut offsets = Vec::new();
+    for log in call.context.relay_list_offsets(v1::ListOffsetsRequest { items }, READ_PATIENCE).await?.results
+    {
+        Failure::check(log.error)?;
+        offsets.push(Some(log.last_stable_offset.unwrap_or(log.high_watermark)));
+    }
+    Ok(Cursor { topic_id, offsets })
+}
+
+async fn run(
+    call: &Call,
+    target: &DeadLetterTopic,
+    selection: &Selection,
+    validate_only: bool,
+) -> Result<Effect, Failure> {
+    let name = &target.queue.name;
+    let with_unverified = call.parameters.get("unverified").is_some();
+    let request = RedriveRequest {
+        queue: name.clone(),
+        topic_id: topic_id_bytes(target.topic.id),
+        letters: selection.letters.clone(),
+        with_unverified,
+        validate_only,
+        time_limit_ms: if validate_only { SCAN_MS } else { REDRIVE_MS },
+    };
+    let turn = call.turns.take_for_search().await?;
+    let counts = call.context.redrive_queue(request).await?;
+    drop(turn);
+
+    let url = |page| call.options.queue_url(name, page);
+    let same_letters = url("/redrive").keeping(&call.parameters, &["partition", "offset"]);
+    let same_letters = same_letters.with(selection.pin.0, &selection.pin.1);
+    let mut command = Command::new("queue redrive");
+    if let Letters::One { partition, offset } = selection.letters {
+        command = command.option("--letter", format!("{partition}@{offset}"));
+    }
+    if with_unverified {
+        command = command.flag("--unverified");
+    }
+    let mut next = vec![("Back to dead letters", url("/dead-letters")), ("Open queue", url(""))];
+    if counts.is_incomplete {
+        next.insert(0, ("Continue", same_letters.clone().keeping(&call.parameters, &["unverified"])));
+    }
+    let (will, did) = sentences(name, &counts);
+    Ok(Effect {
+        details: warnings(&counts, with_unverified, same_letters),
+        pinned: vec![selection.pin.clone()],
+        next,
+        is_partial: counts.is_incomplete || counts.invalid + counts.unverified > 0,
+        ..Effect::new(will, did, command.on(name))
+    })
+}
+
+/// The sentences for the preview and for the result.
+fn sentences(queue: &str, counts: &Counts) -> (String, String) {
+    if *counts == Counts::default() {
+        let why = "the selected dead letters have already been retried, or there are none";
+        return (format!("This does nothing, because {why}."), format!("Nothing was done, because {why}."));
+    }
+    let letters = format!("{} of queue {queue}", plural(counts.records, "dead letter"));
+    let effect = "Each is produced to its source partition again. Other queues skip it, but consumers of the topic see it.";
+    match counts.is_incomplete {
+        true => (
+            format!("This retries at least {letters}. {effect}"),
+            format!("Retried {letters}, and stopped at the time limit. Continue, or run the command."),
+        ),
+        false => (format!("This retries {letters}. {effect}"), format!("Retried {letters}.")),
+    }
+}
+
+fn warnings(counts: &Counts, with_unverified: bool, same_letters: Url) -> Markup {
+    html! {
+        @if counts.invalid > 0 {
+            (notice(Tone::Warning, html! {
+                "Skipped: " (plural(counts.invalid, "dead letter")) " with invalid headers, or from a topic that the queue no longer reads."
+            }))
+        }
+        @if counts.unverified > 0 {
+            (notice(Tone::Warning, html! {
+                "Skipped: " (plural(counts.unverified, "dead letter")) " without a matching record in the source topic. "
+                "Either the original was deleted, or a client has forged the letter. "
+                a href=(same_letters.with("unverified", 1)) { "Include unverified letters" }
+            }))
+        }
+        @if with_unverified {
+            (notice(Tone::Warning, html! {
+                "Unverified letters are included. Any client that may write to the dead letter topic can forge these."
+            }))
+        }
+    }
+}
