@@ -11,6 +11,7 @@ FROM scratch
 COPY --from=build /image/usr /usr
 COPY --from=build /image/etc /etc
 COPY --from=build --chown=10001:10001 /image/var/lib/caudal /var/lib/caudal
+COPY --from=build /image/tmp-parent /
 USER 10001:10001
 VOLUME /var/lib/caudal
 WORKDIR /var/lib/caudal

@@ -19,6 +19,8 @@ x-broker: &broker
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
+  # For commands of `docker compose exec`, such as a CSV load from a pipe.
+  tmpfs: [/tmp]
   cap_drop: [ALL]
 
 # Each broker has two Kafka listeners: port 9092 for other containers, and a published one for the Docker host. gRPC has a single

@@ -40,7 +40,7 @@ class StatefulSet:
         assert service["metadata"]["name"] == self.spec["serviceName"]
         self.name, self.domain = metadata["name"], f"{self.spec['serviceName']}.{metadata['namespace']}.svc.cluster.local"
         [self.container] = self.spec["template"]["spec"]["containers"]
-        assert self.container["volumeMounts"] == [{"name": "data", "mountPath": WORKDIR}]
+        assert self.container["volumeMounts"] == [{"name": "data", "mountPath": WORKDIR}, {"name": "caudal-tmp", "mountPath": "/tmp"}]
 
     def start(self, ordinal):
         name, security = f"{self.name}-{ordinal}", self.spec["template"]["spec"]["securityContext"]

@@ -39,6 +39,17 @@ def test_objects_match_the_schemas_of_kubernetes_and_select_the_pods(values):
     assert objects["PodDisruptionBudget"]["spec"] == {"maxUnavailable": 1, "selector": {"matchLabels": labels}}
 
 
+def test_a_pod_has_one_writable_tmp():
+    def volumes_at_tmp(**values):
+        pod = render(**values)["StatefulSet"]["spec"]["template"]["spec"]
+        names = [mount["name"] for mount in pod["containers"][0]["volumeMounts"] if mount["mountPath"] == "/tmp"]
+        return [volume for volume in pod["volumes"] if volume["name"] in names]
+
+    assert volumes_at_tmp() == volumes_at_tmp(**EVERY_VALUE) == [{"name": "caudal-tmp", "emptyDir": {}}]
+    own = {"name": "scratch", "emptyDir": {"medium": "Memory"}}
+    assert volumes_at_tmp(extraVolumes=[own], extraVolumeMounts=[{"name": "scratch", "mountPath": "/tmp"}]) == [own]
+
+
 def test_the_chart_has_the_version_of_the_broker():
     version = re.search(r'^version = "(.*)"', (PACKAGES.parent / "Cargo.toml").read_text(), re.M)[1]
     assert re.findall(r"^(?:appV|v)ersion: (.*)", run("helm", "show", "chart", CHART), re.M) == [version, version]

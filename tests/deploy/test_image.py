@@ -76,6 +76,17 @@ def test_an_application_and_the_host_share_a_single_broker(podman):
     assert run(BINARY, "consume", "orders", "-e", "-b", "127.0.0.1:7171") == "1\n"
 
 
+def test_the_commands_that_need_a_temporary_directory_work(podman):
+    run_word, *dev = command("caudal dev")
+    for options in ([], ["--user=12345"], ["--read-only", "--tmpfs=/tmp"]):
+        assert "orders" in podman(run_word, *options, *dev)
+    podman(*command("-p 127.0.0.1:9092:9092 -v"))
+    podman.wait_until_healthy("caudal")
+    podman("exec", "caudal", "caudal", "topic", "create", "orders")
+    podman("exec", "--interactive", "caudal", "caudal", "produce", "orders", "--input", "csv", input="id,item\n1,tea\n")
+    assert podman("exec", "caudal", "caudal", "consume", "orders", "-e") == '{"id":1,"item":"tea"}\n'
+
+
 def test_the_compose_file_starts_a_secured_cluster(podman, tmp_path):
     podman(*({"$(id -u)": "0"}.get(word, word.replace("$PWD", str(tmp_path))) for word in command("security init")))
     with podman.docker_api() as environment:
@@ -87,6 +98,8 @@ def test_the_compose_file_starts_a_secured_cluster(podman, tmp_path):
         podman("healthcheck", "run", container)
         podman("exec", container, "caudal", "topic", "create", "orders", "-r", "3")
         podman("exec", "--interactive", container, "caudal", "produce", "orders", input="1\n")
+        # The root file system is read-only, and the input is copied to /tmp.
+        podman("exec", "--interactive", container, "caudal", "produce", "orders", "--input", "csv", "--dry-run", input="id,item\n1,tea\n")
         (tmp_path / "kcat.conf").write_text(podman("exec", container, "caudal", "user", "create", "alice", "--admin", "--for", "librdkafka"))
         (tmp_path / "ca.pem").write_text(podman("exec", container, "caudal", "security", "authority", "--pem"))
         assert run("kcat", "-F", "kcat.conf", "-X", "ssl.ca.location=ca.pem", "-Ce", "-b", "127.0.0.1:7184", "-t", "orders", cwd=tmp_path) == "1\n"

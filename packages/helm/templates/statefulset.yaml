@@ -4,6 +4,15 @@
 {{- if and .Values.zoneAsRack (contains "--set=node.rack=" (include "caudal.settings" (list "" .Values.settings))) }}
 {{- fail "zoneAsRack sets node.rack for each broker: remove node.rack from settings" }}
 {{- end }}
+{{- /* Commands of `kubectl exec`, such as a CSV load from a pipe, need a writable /tmp. The values may already mount one. */}}
+{{- $needsTmp := true }}
+{{- range .Values.extraVolumeMounts }}
+{{- if eq (clean .mountPath) "/tmp" }}{{ $needsTmp = false }}{{ end }}
+{{- end }}
+{{- $volumes := .Values.extraVolumes | default list }}
+{{- if $needsTmp }}
+{{- $volumes = append $volumes (dict "name" "caudal-tmp" "emptyDir" dict) }}
+{{- end }}
 {{- $domain := include "caudal.domain" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -109,6 +118,9 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/caudal}
+            {{- if $needsTmp }}
+            - {name: caudal-tmp, mountPath: /tmp}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -127,7 +139,7 @@ spec:
                     {{- include "caudal.selector" $ | nindent 20 }}
             {{- end }}
         {{- end }}
-      {{- range $field, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "volumes" .Values.extraVolumes }}
+      {{- range $field, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "volumes" $volumes }}
       {{- with $value }}
       {{ $field }}:
         {{- toYaml . | nindent 8 }}
