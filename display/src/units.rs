@@ -21,7 +21,7 @@ const TIMES: [(&str, u64); 14] = [
 ];
 
 /// Units of size, in bytes.
-const SIZES: [(&str, u64); 10] = [
+const SIZES: [(&str, u64); 11] = [
     ("", 1),
     ("B", 1),
     ("KiB", 1 << 10),
@@ -29,6 +29,7 @@ const SIZES: [(&str, u64); 10] = [
     ("GiB", 1 << 30),
     ("TiB", 1 << 40),
     ("kB", 1_000),
+    ("KB", 1_000),
     ("MB", 1_000_000),
     ("GB", 1_000_000_000),
     ("TB", 1_000_000_000_000),
@@ -61,7 +62,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(nanos))
 }
 
-/// Reads a size in bytes. `KiB`, `MiB` and so on are powers of 1024, `kB`, `MB` and so on powers of 1000.
+/// Reads a size in bytes. `KiB`, `MiB` and so on are powers of 1024, `kB` or `KB`, `MB` and so on powers of 1000.
 ///
 /// # Errors
 /// As [`parse_duration`].
@@ -126,6 +127,7 @@ mod tests {
             ("64KiB", 65_536),
             ("1MiB", 1 << 20),
             ("10GiB", 10 << 30),
+            ("100KB", 100_000),
             ("5MB", 5_000_000),
         ] {
             assert_eq!(parse_size(text).unwrap(), bytes, "{text}");

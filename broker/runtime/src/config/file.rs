@@ -26,8 +26,8 @@ impl Value {
         let text = match (kind, value) {
             (Kind::Text, toml::Value::String(text)) => Some(text.clone()),
             (Kind::Integer, toml::Value::Integer(number)) => Some(number.to_string()),
-            (Kind::Size, toml::Value::Integer(number)) => Some(number.to_string()),
-            (Kind::Size, toml::Value::String(text)) => Some(text.clone()),
+            (Kind::Size | Kind::Duration, toml::Value::Integer(number)) => Some(number.to_string()),
+            (Kind::Size | Kind::Duration, toml::Value::String(text)) => Some(text.clone()),
             (Kind::Boolean, toml::Value::Boolean(value)) => Some(value.to_string()),
             (Kind::List, toml::Value::Array(items)) => {
                 let items: Option<Vec<&str>> = items.iter().map(toml::Value::as_str).collect();
@@ -40,6 +40,7 @@ impl Value {
                 Kind::Text => "expected a string in quotes",
                 Kind::Integer => "expected an integer without quotes",
                 Kind::Size => "expected an integer, or a size in quotes such as \"100MiB\"",
+                Kind::Duration => "expected an integer, or a duration in quotes such as \"30s\"",
                 Kind::Boolean => "expected true or false without quotes",
                 Kind::List => "expected a list of strings in brackets, such as [\"a:1\", \"b:1\"]",
             };

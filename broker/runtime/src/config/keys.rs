@@ -12,7 +12,9 @@ use crate::limits::{
 
 use super::error::unknown;
 use super::memory::MEMORY;
-use super::values::{boolean, host, host_and_port, label, listen, not_blank, one_of, path, seed, size_in};
+use super::values::{
+    boolean, host, host_and_port, label, listen, micros_in, millis_in, not_blank, one_of, path, seed, size_in,
+};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, UserRules, console, parse_duration,
     parse_size, push, security,
@@ -43,6 +45,8 @@ pub(super) enum Kind {
     Integer,
     /// Bytes: a whole number, or a size in quotes.
     Size,
+    /// A whole number of the unit in the key's name, or a duration in quotes.
+    Duration,
     /// `true` or `false`.
     Boolean,
     /// Strings in brackets; separated by commas if the value is given as text.
@@ -211,17 +215,13 @@ const KEYS: &[Key] = &[
     },
     Key {
         name: "kafka.initial_rebalance_delay_ms",
-        kind: Kind::Integer,
+        kind: Kind::Duration,
         default: None,
         example: "500",
         doc: "How many milliseconds the first members of a new classic consumer group wait for others, so that the group \
               rebalances only once.",
-        set: |config, text| match text.parse() {
-            Ok(ms @ 0..=30_000) => {
-                config.kafka_initial_rebalance_delay_ms = ms;
-                Ok(())
-            }
-            _ => Err("expected an integer from 0 to 30000".to_owned()),
+        set: |config, text| {
+            millis_in(text, 0..=30_000).map(|ms| config.kafka_initial_rebalance_delay_ms = ms)
         },
     },
     Key {
@@ -415,37 +415,21 @@ const KEYS: &[Key] = &[
     },
     Key {
         name: "poll_us",
-        kind: Kind::Integer,
+        kind: Kind::Duration,
         default: Some("200"),
         example: "",
         doc: "While requests arrive less than this many microseconds apart, a shard polls for the next one \
               instead of sleeping. This reduces latency but keeps a core busy. 0 disables polling.",
-        set: |config, text| match text.parse() {
-            Ok(micros) if micros <= POLL_MICROS_MAX => {
-                config.poll_us = micros;
-                Ok(())
-            }
-            _ => Err(format!("expected an integer from 0 to {POLL_MICROS_MAX}")),
-        },
+        set: |config, text| micros_in(text, 0..=POLL_MICROS_MAX).map(|micros| config.poll_us = micros),
     },
     Key {
         name: STALL_TIMEOUT,
-        kind: Kind::Integer,
+        kind: Kind::Duration,
         default: Some("30000"),
         example: "",
         doc: "The broker closes a connection whose client leaves a response unread, or a request incomplete, for this \
               many milliseconds. Until then the connection holds memory.",
-        set: |config, text| match text.parse() {
-            Ok(ms) if STALL_TIMEOUT_MS.contains(&ms) => {
-                config.stall_timeout_ms = ms;
-                Ok(())
-            }
-            _ => Err(format!(
-                "expected an integer from {} to {}",
-                STALL_TIMEOUT_MS.start(),
-                STALL_TIMEOUT_MS.end()
-            )),
-        },
+        set: |config, text| millis_in(text, STALL_TIMEOUT_MS).map(|ms| config.stall_timeout_ms = ms),
     },
     Key {
         name: "offset_retention",

@@ -74,7 +74,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
 fn written(kind: Kind, text: &str) -> String {
     match kind {
         Kind::Text => quoted(text),
-        Kind::Integer | Kind::Size | Kind::Boolean => text.to_owned(),
+        Kind::Integer | Kind::Size | Kind::Duration | Kind::Boolean => text.to_owned(),
         Kind::List => {
             let items: Vec<String> = text.split(',').filter(|item| !item.is_empty()).map(quoted).collect();
             format!("[{}]", items.join(", "))

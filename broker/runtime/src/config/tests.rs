@@ -271,6 +271,19 @@ fn a_value_of_another_type_is_named_with_its_key_and_what_does() {
 }
 
 #[test]
+fn a_setting_with_a_unit_in_its_name_also_takes_a_duration() {
+    let config =
+        with(&["stall_timeout_ms=45s", "poll_us=1ms", "kafka.initial_rebalance_delay_ms=3s"]).unwrap();
+    assert_eq!(config.stall_timeout_ms, 45_000);
+    assert_eq!(config.poll_us, 1000);
+    assert_eq!(config.kafka_initial_rebalance_delay_ms, 3000);
+    assert_eq!(parse("stall_timeout_ms = \"1m\"").unwrap().stall_timeout_ms, 60_000);
+    for set in ["stall_timeout_ms=2h", "stall_timeout_ms=1.5s", "kafka.initial_rebalance_delay_ms=500us"] {
+        assert!(with(&[set]).unwrap_err().contains("milliseconds, or a duration such as 30s"), "{set}");
+    }
+}
+
+#[test]
 fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
     for (set, why) in [
         ("shards=four", "an integer"),

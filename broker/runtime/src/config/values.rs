@@ -1,7 +1,9 @@
 //! Parses the values of settings.
 
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::host::with_port;
 
@@ -103,8 +105,29 @@ pub(super) fn is_host_name(host: &str) -> bool {
     host.len() <= 253 && host != "0.0.0.0" && host.trim_end_matches('.').split('.').all(label)
 }
 
+/// Milliseconds within a range, as a number or a duration.
+pub(super) fn millis_in(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
+    time_in(text, &range, Duration::from_millis(1), "milliseconds, or a duration such as 30s")
+}
+
+/// Microseconds within a range, as a number or a duration.
+pub(super) fn micros_in(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
+    time_in(text, &range, Duration::from_micros(1), "microseconds, or a duration such as 1ms")
+}
+
+/// A duration must be a whole number of units: rounding could turn it into 0, which disables a setting.
+fn time_in(text: &str, range: &RangeInclusive<u64>, unit: Duration, forms: &str) -> Result<u64, String> {
+    let count = text.parse().ok().or_else(|| {
+        let nanos = super::parse_duration(text).ok()?.as_nanos();
+        u64::try_from(nanos / unit.as_nanos()).ok().filter(|_| nanos.is_multiple_of(unit.as_nanos()))
+    });
+    count
+        .filter(|count| range.contains(count))
+        .ok_or_else(|| format!("expected an integer from {} to {} {forms}", range.start(), range.end()))
+}
+
 /// A size within a range of whole MiB.
-pub(super) fn size_in(text: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
+pub(super) fn size_in(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
     let bytes = super::parse_size(text).ok().filter(|bytes| range.contains(bytes));
     let least = range.start() >> 20;
     let most = range.end() >> 20;
