@@ -125,6 +125,7 @@ fn wrong_usage_is_refused() {
         "caudal consume t --regex",
         "caudal consume t --exec true",
         "caudal consume --queue q --exec=",
+        "caudal consume --queue q --continue-on-exec-error",
         "caudal consume --queue q --stop-on-decode-error",
         "caudal dev -n 0",
         "caudal dev --topic t:x",

@@ -11,8 +11,10 @@ if "CAUDAL_HTTP_URL" not in os.environ:
 
 @pytest.fixture
 def caudal():
-    def run(*arguments, stdin=""):
+    def run(*arguments, stdin="", code=0):
         command = [os.environ["CAUDAL_BIN"], "--timeout", "60s", *arguments]
-        return subprocess.run(command, input=stdin, text=True, stdout=subprocess.PIPE, check=True, timeout=120).stdout
+        result = subprocess.run(command, input=stdin, text=True, stdout=subprocess.PIPE, timeout=120)
+        assert result.returncode == code, command
+        return result.stdout
 
     return run

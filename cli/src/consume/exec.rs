@@ -70,7 +70,7 @@ impl Worker<'_> {
             };
             let position = position(message.record());
             let decoded = unless_signal(signals, output.decode(message.record())).await?;
-            match self.handle(context, message, decoded, signals).await? {
+            match self.handle(context, message, decoded, output, signals).await? {
                 true => failed.remove(&position),
                 false => is_finite && failed.insert(position),
             };
@@ -90,6 +90,7 @@ impl Worker<'_> {
         context: &Context,
         message: QueueMessage,
         decoded: Decoded,
+        output: &mut Output,
         signals: &mut EndSignals,
     ) -> Result<bool, Failure> {
         let position = position(message.record());
@@ -101,7 +102,9 @@ impl Worker<'_> {
             // The command expects JSON.
             Some(error) => error.clone(),
             None => {
-                let mut script = match Script::start(self.command, &message, &decoded) {
+                let input = output.command_input(message.record(), &decoded);
+                let started = input.and_then(|input| Script::start(self.command, &message, &decoded, input));
+                let mut script = match started {
                     Ok(script) => script,
                     Err(failure) => {
                         drop(message.put_back());
@@ -118,7 +121,11 @@ impl Worker<'_> {
                     }
                 };
                 code = ended.status.code();
-                ended.last_error.unwrap_or_else(|| format!("the command has failed ({})", ended.status))
+                match &ended.error {
+                    // A command that rejects a record chooses the exact reason, and other programs may compare it.
+                    Some(error) if code == Some(REJECT) => error.clone(),
+                    _ => ended.reason(),
+                }
             }
         };
         let (confirmation, outcome) = match code {
@@ -128,8 +135,9 @@ impl Worker<'_> {
                 drop(message.put_back());
                 return Err(Failure::new(Code::NobodyReads, ""));
             }
-            Some(code) if CANNOT_RUN.contains(&code) => {
-                return Err(stop_at(message, &format!("cannot run the command: {reason}")));
+            Some(code) if CANNOT_RUN.contains(&code) && !self.args.continue_on_exec_error => {
+                let advice = "if only some records cause this, pass --continue-on-exec-error";
+                return Err(stop_at(message, &format!("cannot run the command: {reason} ({advice})")));
             }
             _ => (message.release_with(&reason), Some("released")),
         };

@@ -13,6 +13,7 @@ mod partitions;
 mod plan;
 mod queue;
 mod reader;
+mod reason;
 mod script;
 
 use std::str::FromStr;
@@ -37,6 +38,8 @@ const EXAMPLES: &str = r"Examples:
   caudal consume orders --decode
   caudal consume --queue jobs
   caudal consume --queue jobs --exec ./resize.sh
+  caudal consume --queue jobs -f '%v\n' --exec 'while read -r job; do ./run.sh $job || exit; done'
+  caudal consume --queue jobs -f json --exec 'jq .headers'
 
 Offsets:
   start, end    N    -N (N before the end)    +N (N after the start)    N:M (M excluded)
@@ -66,11 +69,15 @@ pub(crate) struct Args {
     #[arg(long, value_name = "QUEUE")]
     #[arg(conflicts_with_all = ["topics", "partitions", "group", "regex", "offset", "isolation"])]
     queue: Option<String>,
-    /// Run this shell command for each record of the queue, with the value on stdin and CAUDAL_RECORD_* set. Exit code 0
-    /// accepts the record, 65 rejects it, and any other releases it; the last line of stderr is the reason
-    #[arg(long, value_name = "COMMAND", requires = "queue", conflicts_with_all = ["topics", "format", "null"])]
+    /// Run this shell command for each record of the queue, with CAUDAL_RECORD_* set. Its stdin is the value without a newline,
+    /// unless you pass --format: `read` needs -f '%v\n'. Exit code 0 accepts the record, 65 rejects it, 126 and 127 stop the
+    /// worker, and any other releases it; the error on stderr is the reason
+    #[arg(long, value_name = "COMMAND", requires = "queue", conflicts_with = "topics")]
     #[arg(value_parser = exec::parse_command)]
     exec: Option<String>,
+    /// Release the record after exit code 126 or 127 (cannot run, not found), as after any other failure [default: exit]
+    #[arg(long, requires = "exec", conflicts_with = "topics")]
+    continue_on_exec_error: bool,
     /// Treat each TOPIC as a regular expression (RE2) for the whole name; includes topics created later
     #[arg(short, long, requires = "group")]
     regex: bool,
@@ -83,7 +90,7 @@ pub(crate) struct Args {
     /// Exit on reaching the end offsets that the partitions had when the command started
     #[arg(short = 'e', long = "exit-at-end")]
     exit_at_end: bool,
-    /// Output format string, or json
+    /// Output format string, or json; with --exec, the format of the command's stdin
     #[arg(short, long, value_name = "FORMAT", value_parser = RecordForm::from_str, allow_hyphen_values = true)]
     format: Option<RecordForm>,
     /// Print Avro, Protobuf and JSON Schema records as JSON, using the schema registry
@@ -109,6 +116,7 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     }
     let form = match args.format.clone() {
         Some(form) => form,
+        None if args.exec.is_some() => RecordForm::Letters(Printer::new("%v").map_err(Failure::usage)?),
         None if context.json => RecordForm::Json,
         None => RecordForm::Letters(Printer::new(r"%v\n").map_err(Failure::usage)?),
     };

@@ -49,28 +49,17 @@ impl Output {
     pub(super) fn add_decoded(&mut self, record: &Record, decoded: &Decoded) -> Result<(), Failure> {
         self.undecoded += u64::from(!decoded.errors.is_empty());
         decoded.errors.iter().for_each(|error| tell(&format!("error: {}: {error}", position(record))));
-        let (key, value) = (decoded.key.as_deref(), decoded.value.as_deref());
         if let Some(left) = &mut self.left {
             *left -= 1;
         }
-        match &mut self.form {
-            RecordForm::Json => document::write(record, [key, value], &mut self.bytes)
-                .map_err(|error| Failure::refused(format!("cannot encode a record as JSON: {error}"))),
-            RecordForm::Letters(printer) => {
-                let view = View {
-                    topic: &record.topic,
-                    partition: record.partition,
-                    offset: record.offset,
-                    leader_epoch: record.leader_epoch,
-                    timestamp: record.timestamp_ms,
-                    key: key.map(str::as_bytes).or(record.key.as_deref()),
-                    value: value.map(str::as_bytes).or(record.value.as_deref()),
-                    headers: record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect(),
-                };
-                printer.print(&view, *STDOUT_IS_TERMINAL, &mut self.bytes);
-                Ok(())
-            }
-        }
+        format_record(&mut self.form, record, decoded, *STDOUT_IS_TERMINAL, &mut self.bytes)
+    }
+
+    /// The stdin of an `--exec` command. It is a pipe, so nothing is escaped for a terminal.
+    pub(super) fn command_input(&mut self, record: &Record, decoded: &Decoded) -> Result<Vec<u8>, Failure> {
+        let mut input = Vec::new();
+        format_record(&mut self.form, record, decoded, false, &mut input)?;
+        Ok(input)
     }
 
     /// Whether there is enough for a write.
@@ -100,6 +89,35 @@ impl Output {
         }
         let records = counted(self.undecoded, "record");
         Err(Failure::new(Code::Partly, format!("{records} printed without decoding; see the errors above")))
+    }
+}
+
+fn format_record(
+    form: &mut RecordForm,
+    record: &Record,
+    decoded: &Decoded,
+    escape: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), Failure> {
+    let key = decoded.key.as_deref();
+    let value = decoded.value.as_deref();
+    match form {
+        RecordForm::Json => document::write(record, [key, value], out)
+            .map_err(|error| Failure::refused(format!("cannot encode a record as JSON: {error}"))),
+        RecordForm::Letters(printer) => {
+            let view = View {
+                topic: &record.topic,
+                partition: record.partition,
+                offset: record.offset,
+                leader_epoch: record.leader_epoch,
+                timestamp: record.timestamp_ms,
+                key: key.map(str::as_bytes).or(record.key.as_deref()),
+                value: value.map(str::as_bytes).or(record.value.as_deref()),
+                headers: record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect(),
+            };
+            printer.print(&view, escape, out);
+            Ok(())
+        }
     }
 }
 

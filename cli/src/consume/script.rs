@@ -1,7 +1,7 @@
 //! Runs the command of `--exec` for one record. The record reaches it only through stdin and the environment.
 
 use std::io::{self, Read, Write};
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{ChildStderr, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::decode::Decoded;
+use super::reason::find_error;
 use crate::child::Child;
 use crate::failure::Failure;
 use crate::threads;
@@ -18,8 +19,8 @@ use crate::threads;
 /// A longer key is omitted: Linux cannot start a program with a variable of 128 KiB.
 const KEY_BYTES_MAX: usize = 32 * 1024;
 
-/// The end of stderr in which the last line is sought.
-const TAIL_BYTES: usize = 4096;
+/// The end of stderr in which the error is sought. It must hold a long stack trace.
+const TAIL_BYTES: usize = 64 * 1024;
 
 /// How long stderr is read after the command's exit. A process that it has left behind may keep the pipe open.
 const STDERR_PATIENCE: Duration = Duration::from_secs(2);
@@ -31,12 +32,32 @@ pub(super) struct Script {
 
 pub(super) struct Ended {
     pub(super) status: ExitStatus,
-    /// The last line of stderr that is not blank.
-    pub(super) last_error: Option<String>,
+    /// The error that the command has printed on stderr.
+    pub(super) error: Option<String>,
+}
+
+impl Ended {
+    /// How the command has exited, followed by its error.
+    pub(super) fn reason(&self) -> String {
+        let status = match (self.status.code(), self.status.signal()) {
+            (Some(code), _) => format!("exit code {code}"),
+            (None, Some(signal)) => format!("killed by signal {signal}"),
+            (None, None) => self.status.to_string(),
+        };
+        match &self.error {
+            Some(error) => format!("{status}: {error}"),
+            None => status,
+        }
+    }
 }
 
 impl Script {
-    pub(super) fn start(script: &str, message: &QueueMessage, decoded: &Decoded) -> Result<Script, Failure> {
+    pub(super) fn start(
+        script: &str,
+        message: &QueueMessage,
+        decoded: &Decoded,
+        input: Vec<u8>,
+    ) -> Result<Script, Failure> {
         let (record, mut command) = (message.record(), Command::new("/bin/sh"));
         // In a group of its own, so that Ctrl-C lets it finish.
         command.arg("-c").arg(script).process_group(0).stdin(Stdio::piped()).stderr(Stdio::piped());
@@ -54,9 +75,8 @@ impl Script {
             command.spawn().map_err(|error| Failure::refused(format!("cannot start /bin/sh: {error}")))?;
         let (mut stdin, stderr) =
             process.stdin.take().zip(process.stderr.take()).expect("invariant: both are pipes");
-        let value = decoded.value.clone().map(Into::into).or(record.value.clone()).unwrap_or_default();
         // A command need not read its input.
-        threads::detach("stdin", move || drop(stdin.write_all(&value)))?;
+        threads::detach("stdin", move || drop(stdin.write_all(&input)))?;
         let (sender, tail) = watch::channel(Vec::new());
         threads::detach("stderr", move || pass_on(stderr, &sender))?;
         Ok(Script { child: Child::watch(process)?, tail })
@@ -67,10 +87,7 @@ impl Script {
         let status = self.child.wait().await?;
         let _ = timeout(STDERR_PATIENCE, async { while self.tail.changed().await.is_ok() {} }).await;
         let tail = String::from_utf8_lossy(&self.tail.borrow()).into_owned();
-        Ok(Ended {
-            status,
-            last_error: tail.lines().map(str::trim).rfind(|line| !line.is_empty()).map(str::to_owned),
-        })
+        Ok(Ended { status, error: find_error(&tail) })
     }
 
     pub(super) fn kill(&self) {
@@ -86,7 +103,7 @@ pub(super) fn syntax_error(script: &str) -> Option<String> {
 
 /// Copies the command's stderr to that of this process, and keeps its end.
 fn pass_on(mut stderr: ChildStderr, tail: &watch::Sender<Vec<u8>>) {
-    let mut buffer = [0; TAIL_BYTES];
+    let mut buffer = vec![0; TAIL_BYTES];
     loop {
         let bytes = match stderr.read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,

@@ -37,7 +37,7 @@ fn the_exit_code_settles_a_record_and_dead_letters_are_shown_with_their_reasons(
     assert!(output.code == 4 && output.stderr.contains("2 records failed"), "{output:?}");
     assert!(!broker.data().join("planted").exists());
 
-    assert_eq!(dead_letters(&broker, 2), json!([[1, "no such user"], [2, "attempt 2"]]));
+    assert_eq!(dead_letters(&broker, 2), json!([[1, "no such user"], [2, "exit code 1: attempt 2"]]));
     assert!(broker.ok("queue explain jobs").contains("caudal queue dead-letters jobs"));
     assert!(broker.ok("queue dead-letters jobs").contains("no such user"));
     assert_eq!(broker.json("queue dead-letters jobs -n 1")["has_more"], true);
@@ -68,6 +68,46 @@ fn a_worker_stops_for_a_missing_command_and_finishes_its_command_after_a_signal(
     wait::until("the worker waits", || wait::contains(worker.stderr(), "waiting for the running command"));
     std::fs::write(broker.data().join("go"), "").unwrap();
     assert_eq!(worker.finish().code, 130);
+    assert_eq!(broker.json("queue describe jobs")["totals"]["accepted"], 1);
+}
+
+#[test]
+fn the_format_chooses_what_the_command_reads() {
+    let broker = start("");
+    let worker = |flags: &str, script: &str| {
+        broker.input("one\ntwo\n").ok("produce tasks -k k -H type=paid");
+        broker.ok((format!("consume --queue jobs -e {flags} --exec"), [script]))
+    };
+    assert_eq!(worker("", "cat"), "onetwo");
+    assert_eq!(worker("--json", "cat"), "onetwo", "only -f changes the input");
+    assert_eq!(worker(r"-f %v\n", r#"while read -r job; do echo "[$job]"; done"#), "[one]\n[two]\n");
+    assert_eq!(worker("-f %h{%k=%v},%k,%v;", "cat"), "type=paid,k,one;type=paid,k,two;");
+    let lines = worker("-f json", "cat");
+    let first: Value = serde_json::from_str(lines.lines().next().unwrap()).unwrap();
+    assert_eq!(first["value"], "one");
+    assert_eq!(first["headers"], json!([{"key": "type", "value": "paid"}]));
+}
+
+#[test]
+fn the_reason_has_the_exit_code_and_the_error_and_a_missing_command_can_be_an_ordinary_failure() {
+    let broker = start("");
+    broker.input("trace\nsilent\nkilled\nmissing\nforbidden\ngood\n").ok("produce tasks");
+    let script = r#"case $(cat) in
+        trace) { echo 'Error: no such user'; yes '    at f (/app/job.js:1:23)' | head -n 1000; } >&2; exit 1 ;;
+        silent) exit 3 ;;
+        killed) kill -KILL $$ ;;
+        missing) echo 'convert: not found' >&2; exit 127 ;;
+        forbidden) exit 126 ;;
+        esac"#;
+    broker.fails(("consume --queue jobs -e --continue-on-exec-error --exec", [script]), 4);
+    let expected = json!([
+        [0, "exit code 1: Error: no such user"],
+        [1, "exit code 3"],
+        [2, "killed by signal 9"],
+        [3, "exit code 127: convert: not found"],
+        [4, "exit code 126"],
+    ]);
+    assert_eq!(dead_letters(&broker, 5), expected);
     assert_eq!(broker.json("queue describe jobs")["totals"]["accepted"], 1);
 }
 
