@@ -118,7 +118,7 @@ fn wrong_usage_is_refused() {
         "caudal topic trim t",
         "caudal topic trim t --before-offset 1 --before-time -1h",
         "caudal produce t -f %v{json}",
-        "caudal produce t -f json",
+        "caudal produce t -f json --input json",
         "caudal produce t -z brotli",
         "caudal consume t -o soon",
         "caudal consume t -g group -p 3",

@@ -29,8 +29,8 @@ pub struct Input {
     pub key: Option<Vec<u8>>,
     /// Set if the format contains `%v`.
     pub value: Option<Vec<u8>>,
-    /// In order.
-    pub headers: Vec<(String, Vec<u8>)>,
+    /// In order. A value of `None` is null.
+    pub headers: Vec<(String, Option<Vec<u8>>)>,
     /// The input line on which the record begins, from 1.
     pub line: u64,
 }
@@ -163,7 +163,7 @@ impl<R: BufRead> Parser<R> {
             self.take_steps(inner, &mut header)?;
             let key = String::from_utf8(header.key.unwrap_or_default())
                 .map_err(|_| StepError::What("a header key is not valid UTF-8".to_owned()))?;
-            record.headers.push((key, header.value.unwrap_or_default()));
+            record.headers.push((key, Some(header.value.unwrap_or_default())));
         }
         Ok(())
     }

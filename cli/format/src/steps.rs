@@ -80,9 +80,6 @@ impl Steps {
 
     /// Parses a format. The error is one line.
     pub fn new(layout: &str) -> Result<Steps, String> {
-        if layout == "json" {
-            return Err("json is not an input format: specify the fields, such as '%k\\t%v\\n'".to_owned());
-        }
         let steps = steps(layout, false)?;
         if steps.is_empty() {
             return Err("the format is empty: use '%v\\n' for one value per line".to_owned());

@@ -9,7 +9,7 @@ pub(super) struct Defaults {
     topic: String,
     partition: Option<i32>,
     key: Option<Vec<u8>>,
-    headers: Vec<(String, Vec<u8>)>,
+    headers: Vec<(String, Option<Vec<u8>>)>,
     tombstone: bool,
 }
 
@@ -19,7 +19,11 @@ impl Defaults {
             topic: args.topic.clone(),
             partition: args.partition,
             key: args.key.clone().map(String::into_bytes),
-            headers: args.headers.iter().map(|pair| (pair.key.clone(), pair.value.clone().into())).collect(),
+            headers: args
+                .headers
+                .iter()
+                .map(|pair| (pair.key.clone(), Some(pair.value.clone().into())))
+                .collect(),
             tombstone: args.tombstone,
         }
     }
@@ -52,7 +56,7 @@ impl Defaults {
 }
 
 pub(super) fn headers(input: &Input) -> Vec<NewHeader<'_>> {
-    input.headers.iter().map(|(key, value)| NewHeader { key, value: Some(value) }).collect()
+    input.headers.iter().map(|(key, value)| NewHeader { key, value: value.as_deref() }).collect()
 }
 
 /// The bytes of the key and the value.

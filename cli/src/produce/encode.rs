@@ -31,6 +31,8 @@ pub(super) struct Encoder {
     value: Option<Part>,
     default_key: Option<String>,
     has_tombstones: bool,
+    /// With `-f json`, a blank value is a record's, and not a blank line.
+    skips_blank_values: bool,
 }
 
 /// How keys or values are encoded.
@@ -47,7 +49,7 @@ impl Encoder {
         if !has_value && key_subject.is_none() {
             return Ok(None);
         }
-        if args.format.has_topic {
+        if args.format.steps.has_topic {
             return Err(Failure::usage(
                 "a format with %t cannot be encoded: produce to each topic separately",
             ));
@@ -69,14 +71,21 @@ impl Encoder {
             (part.writer.message, part.writer.coerces) = (message.clone(), args.export.is_csv());
             value = Some(part);
         }
-        Ok(Some(Encoder { key, value, default_key: args.key.clone(), has_tombstones: args.tombstone }))
+        let skips_blank_values = value.is_some() && !args.tombstone && !args.format.is_json;
+        Ok(Some(Encoder {
+            key,
+            value,
+            default_key: args.key.clone(),
+            has_tombstones: args.tombstone,
+            skips_blank_values,
+        }))
     }
 
     /// Whether a record is only a blank line between JSON documents.
     pub(super) fn skips(&self, input: &Input) -> bool {
         let is_blank =
             input.key.is_none() && input.value.as_ref().is_some_and(|it| it.trim_ascii().is_empty());
-        is_blank && self.value.is_some() && !self.has_tombstones
+        is_blank && self.skips_blank_values
     }
 
     pub(super) fn encode(&self, input: &mut Input) -> Result<(), InputError> {

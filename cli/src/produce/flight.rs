@@ -196,7 +196,7 @@ impl Flight {
                 timestamp: input.timestamp.unwrap_or(-1),
                 key: input.key.as_deref(),
                 value: input.value.as_deref(),
-                headers: input.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_slice()))).collect(),
+                headers: input.headers.iter().map(|(k, v)| (k.as_bytes(), v.as_deref())).collect(),
             };
             printer.print(&view, *STDOUT_IS_TERMINAL, &mut out);
         }

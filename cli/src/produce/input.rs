@@ -57,14 +57,27 @@ pub(super) fn of_record(Record { line, key, value }: Record) -> Input {
 }
 
 /// Encodes the records of another receiver, up to the first that does not match its schema.
-pub(super) fn encode(mut input: Receiver, encoder: Arc<Encoder>) -> Result<Receiver, Failure> {
+pub(super) fn encode(input: Receiver, encoder: Arc<Encoder>) -> Result<Receiver, Failure> {
+    convert(input, move |mut record| {
+        if encoder.skips(&record) {
+            return Ok(None);
+        }
+        encoder.encode(&mut record)?;
+        Ok(Some(record))
+    })
+}
+
+/// Converts the records of another receiver, up to the first error. A record that becomes `None` is omitted.
+pub(super) fn convert(
+    mut input: Receiver,
+    convert: impl Fn(Input) -> Result<Option<Input>, InputError> + Send + 'static,
+) -> Result<Receiver, Failure> {
     spawn(move |groups| {
-        while let Some(mut group) = input.blocking_recv().transpose()? {
-            group.retain(|record| !encoder.skips(record));
-            let mut count = 0;
-            let outcome = group.iter_mut().try_for_each(|record| encoder.encode(record).map(|()| count += 1));
-            group.truncate(count);
-            if groups.blocking_send(Ok(group)).is_err() || outcome.is_err() {
+        while let Some(group) = input.blocking_recv().transpose()? {
+            let mut converted = Vec::with_capacity(group.len());
+            let outcome =
+                group.into_iter().try_for_each(|record| convert(record).map(|it| converted.extend(it)));
+            if groups.blocking_send(Ok(converted)).is_err() || outcome.is_err() {
                 return outcome;
             }
         }

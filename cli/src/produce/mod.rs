@@ -5,6 +5,7 @@
 
 mod atomic;
 mod defaults;
+mod document;
 mod encode;
 mod export;
 mod flight;
@@ -36,13 +37,15 @@ const EXAMPLES: &str = r"Examples:
   caudal produce orders --input csv --atomic < orders.csv
   caudal produce contacts --input json --key-column id < contacts.json
   caudal produce orders --encode < orders.jsonl
+  caudal consume orders -e -f json | caudal produce orders-copy -f json
 
 Formats (input, and --print):
   %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and header count
   %p partition    %d timestamp in ms    %o offset, %e leader epoch, %i count (--print only)
   %% %{ %} \n \t \r \\ \xNN literal characters
   numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}, lengths also {4}; strings: {hex} {base64} {base64raw}
-  A field ends at the delimiter that follows it, unless its length precedes it: '%K{4}%V{4}%k%v'";
+  A field ends at the delimiter that follows it, unless its length precedes it: '%K{4}%V{4}%k%v'
+  json (input only): the key, value, headers and timestamp of each object that `caudal consume -f json` prints";
 
 /// Produce records from stdin to a topic
 #[derive(Debug, clap::Args)]
@@ -60,9 +63,9 @@ pub(crate) struct Args {
     /// Header to add to all records; can be repeated
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     headers: Vec<Pair>,
-    /// Input format string
-    #[arg(short, long, value_name = "FORMAT", default_value = r"%v\n", value_parser = Steps::new, allow_hyphen_values = true)]
-    format: Steps,
+    /// Input format string, or json for the output of `caudal consume -f json`
+    #[arg(short, long, value_name = "FORMAT", default_value = r"%v\n", value_parser = InputForm::parse, allow_hyphen_values = true)]
+    format: InputForm,
     /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Codec,
@@ -84,6 +87,22 @@ pub(crate) struct Args {
     atomic: atomic::AtomicArgs,
     #[command(flatten)]
     export: export::ExportArgs,
+}
+
+/// How records are read.
+#[derive(Debug, Clone)]
+struct InputForm {
+    /// For JSON, these split the input into lines.
+    steps: Steps,
+    /// Whether each line is a [`document`].
+    is_json: bool,
+}
+
+impl InputForm {
+    fn parse(text: &str) -> Result<InputForm, String> {
+        let is_json = text == "json";
+        Ok(InputForm { steps: Steps::new(if is_json { r"%v\n" } else { text })?, is_json })
+    }
 }
 
 /// Codecs by name.

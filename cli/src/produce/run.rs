@@ -13,7 +13,7 @@ use super::export::{Export, print_summary};
 use super::flight::Flight;
 use super::ledger::{FailedRange, Ledger};
 use super::resume::Resume;
-use super::{Args, atomic, input};
+use super::{Args, atomic, document, input};
 use crate::bench::Progress;
 use crate::clock;
 use crate::context::{Context, tell};
@@ -57,7 +57,10 @@ fn validate(context: &Context, args: &Args) -> Result<(), Failure> {
     if args.print.is_some() && context.json {
         return Err(Failure::usage("--print and --output json both write to stdout: choose one"));
     }
-    if args.key.is_some() && args.format.has_key {
+    if args.key.is_some() && args.format.is_json {
+        return Err(Failure::usage("-k cannot be used with -f json, whose records have their own keys"));
+    }
+    if args.key.is_some() && args.format.steps.has_key {
         return Err(Failure::usage("-k cannot be used with a format that contains %k: choose one"));
     }
     args.export.validate()
@@ -101,20 +104,25 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
         return export.preview(context).await.map(|()| None);
     }
     let client = context.connect().await?;
-    if !args.format.has_topic {
+    if !args.format.steps.has_topic {
         // A missing topic is found before the first record, and even if there is no record.
         let partitions = client.admin().partitions(&args.topic).await;
         partitions.map_err(|error| Failure::or_create(error, &args.topic))?;
     }
-    // Encoding removes the byte order marks and line ends that the warnings are about.
-    let said =
-        Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
+    // Parsing JSON removes the byte order marks and line ends that the warnings are about.
+    let parses_json = args.format.is_json || (encoder.is_some() && !args.format.steps.has_key);
+    let said = Context { quiet: context.quiet || parses_json, ..context.clone() };
     let export = args.export.open(context, encoder.clone()).await?;
     let skipped_rows = export.as_ref().map_or(0, Export::skipped_rows);
     let (skipped, mut groups) = match export {
         Some(export) => (Some(export.skipped), input::read_export(export)?),
-        None => (None, input::read(io::stdin(), args.format.clone(), move |warning| said.note(warning))?),
+        None => {
+            (None, input::read(io::stdin(), args.format.steps.clone(), move |warning| said.note(warning))?)
+        }
     };
+    if args.format.is_json {
+        groups = input::convert(groups, document::parse)?;
+    }
     if let Some(encoder) = encoder {
         groups = input::encode(groups, encoder)?;
     }

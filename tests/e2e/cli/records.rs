@@ -61,6 +61,51 @@ fn null_empty_and_binary_are_told_apart_in_json() {
 }
 
 #[test]
+fn produce_reads_the_json_that_consume_prints() {
+    let broker = Fixture::new().topic("source -p 3").topic("copy").broker();
+    let binary = r#""key":"/w==","key_encoding":"base64","value":"//4=","value_encoding":"base64""#;
+    let headers = r#"[{"key":"h","value":"/g==","value_encoding":"base64"},{"key":"h","value":null},{"key":"e","value":""}]"#;
+    let records = [
+        format!(r#""timestamp":1000,{binary},"headers":{headers}"#),
+        r#""timestamp":2000,"key":"k","value":null,"headers":[]"#.to_owned(),
+        r#""timestamp":3000,"key":null,"value":"","headers":[]"#.to_owned(),
+        r#""timestamp":4000,"key":"","value":"é\n\u0000","headers":[]"#.to_owned(),
+    ];
+    let mut input = String::new();
+    let mut expected = String::new();
+    for (offset, fields) in records.iter().enumerate() {
+        input += &format!("{{{fields}}}\r\n\n");
+        expected += &format!("{{\"topic\":\"copy\",\"partition\":0,\"offset\":{offset},{fields}}}\n");
+    }
+    let output = broker.input(input).run("produce source -p 2 -f json");
+    assert!(output.code == 0 && !output.stderr.contains("warning"), "{output:?}");
+    assert_eq!(broker.ok("consume source -n 1 -f %k{hex},%v{hex},%h{%v{hex};}"), "ff,fffe,fe;;;");
+    broker.input(broker.ok("consume source -e -f json")).ok("produce copy -f json --atomic");
+    assert_eq!(broker.ok("consume copy -e -f json"), expected);
+
+    // An object without a value must not delete its key.
+    let input = "{\"value\":\"before\"}\n{\"key\":\"k\"}\n{\"value\":\"after\"}\n";
+    let error = broker.input(input).fails("produce source -p 0 -f json", 4);
+    assert!(error.contains("input line 2: missing field `value`"), "{error}");
+    assert_eq!(broker.ok("consume source -p 0 -e"), "before\n");
+    broker.fails("produce copy -f json -k k", 2);
+}
+
+#[test]
+fn decoded_json_is_encoded_again_and_an_empty_value_is_not_skipped() {
+    let broker = Fixture::new().topic("source copy").broker();
+    let schema = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}"#;
+    broker.input(schema).ok("schema register source-value -");
+    broker.input(schema).ok("schema register copy-value -");
+    broker.input("{\"id\": 9007199254740993}\n").ok("produce source --encode");
+    broker.input(broker.ok("consume source -e -f json --decode")).ok("produce copy -f json --encode");
+    assert_eq!(broker.ok("consume copy -e -f %v{hex}"), broker.ok("consume source -e -f %v{hex}"));
+    assert!(
+        broker.input("{\"value\":\"\"}\n").fails("produce copy -f json --encode", 1).contains("input line 1")
+    );
+}
+
+#[test]
 fn each_offset_reads_its_range() {
     let broker = Fixture::new().topic("t").broker();
     broker.input("1000 a\n2000 b\n3000 c\n4000 d\n5000 e\n").ok(("produce t -f", [r"%d %v\n"]));

@@ -87,13 +87,13 @@ fn headers_partition_time_and_topic() {
     let records = parse("%H{2}%h{%k=%v,}%p %d %t %v\\n", b"a=1,b=,3 1500 orders v\n").unwrap();
     assert_eq!(records.len(), 1);
     let record = &records[0];
-    assert_eq!(record.headers, [("a".to_owned(), b"1".to_vec()), ("b".to_owned(), vec![])]);
+    assert_eq!(record.headers, [("a".to_owned(), Some(b"1".to_vec())), ("b".to_owned(), Some(vec![]))]);
     assert_eq!(
         (record.partition, record.timestamp, record.topic.as_deref()),
         (Some(3), Some(1500), Some("orders"))
     );
     let counted = parse("%H %h{%K{byte}%k%V{byte}%v}%v\\n", b"1 \x01a\x012v\n").unwrap();
-    assert_eq!(counted[0].headers, [("a".to_owned(), b"2".to_vec())]);
+    assert_eq!(counted[0].headers, [("a".to_owned(), Some(b"2".to_vec()))]);
 }
 
 #[test]
