@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use caudal_client::{Admin, DeletedTopic, Each};
 use serde::Serialize;
 
-use super::borrowed;
+use super::{borrowed, queues};
 use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::confirm::confirm;
 use crate::context::Context;
@@ -56,16 +56,22 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let names = named(&admin, args.names).await?;
     let names = borrowed(&names);
-    if !args.dry_run && !args.yes {
+    let asks = !args.dry_run && !args.yes;
+    if asks {
         let plan = admin.delete_topics(&names, true).await?;
         // If none can be deleted, the errors below say why.
         if plan.iter().any(|(_, answer)| answer.is_ok()) {
+            queues::warn(&admin, &plan).await;
             confirm(&question(&plan), false)?;
         }
     }
     let answers = admin.delete_topics(&names, args.dry_run).await?;
-    if !args.dry_run && answers.iter().any(|(_, result)| result.is_ok()) {
+    let has_succeeded = answers.iter().any(|(_, result)| result.is_ok());
+    if !args.dry_run && has_succeeded {
         warn_of_outdated_nodes(&admin).await;
+    }
+    if !asks && has_succeeded && !context.quiet {
+        queues::warn(&admin, &answers).await;
     }
 
     let mut tally = Tally::default();

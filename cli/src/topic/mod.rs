@@ -6,6 +6,7 @@ mod create;
 mod delete;
 mod describe;
 mod list;
+mod queues;
 mod storage;
 mod trim;
 

@@ -38,6 +38,24 @@ fn a_topic_lives_its_life() {
 }
 
 #[test]
+fn deleting_a_topic_names_the_queues_that_use_it() {
+    let broker = Fixture::new().topic("tasks failed other").broker();
+    broker.ok("queue create jobs --topic tasks --dead-letter-topic failed");
+    let stderr = |arguments: &str| {
+        let output = broker.run(("topic delete", arguments));
+        assert_eq!(output.code, 0, "{output:?}");
+        output.stderr
+    };
+    let reads = "warning: queue jobs reads topic tasks";
+    assert!(broker.fails("topic delete tasks -q", 2).contains(reads), "it precedes the question");
+    assert!(stderr("failed --dry-run").contains("queue jobs writes its dead letters to topic failed"));
+    assert_eq!(stderr("other --yes"), "");
+    assert!(stderr("tasks --yes").contains(reads));
+    broker.ok("topic create tasks");
+    assert_eq!(stderr("tasks --yes"), "", "the queue does not read the new topic");
+}
+
+#[test]
 fn topics_are_deleted_by_pattern() {
     let broker = Fixture::new().broker();
     broker.ok("topic create x-1 x-2 x-30 y");
