@@ -130,6 +130,8 @@ fn wrong_usage_is_refused() {
         "caudal dev -n 0",
         "caudal dev --topic t:x",
         "caudal dev --queue q",
+        "caudal dev --topic-config retention.ms=1d",
+        "caudal dev --schema order.avsc",
         "caudal group seek g --to end --dry-run --execute",
         "caudal queue seek q --to end --dry-run --execute",
         "caudal group seek g",

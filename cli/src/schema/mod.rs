@@ -3,7 +3,7 @@
 mod change;
 pub(crate) mod lookup;
 mod read;
-mod register;
+pub(crate) mod register;
 
 use clap::Subcommand;
 

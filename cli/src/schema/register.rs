@@ -30,7 +30,7 @@ pub(super) struct Args {
 }
 
 /// The other commands would take a subject named `x@1` for a version of `x`.
-fn parse_subject(text: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_subject(text: &str) -> Result<String, &'static str> {
     match text.parse::<Selector>() {
         Ok(Selector { subject, version: None }) => Ok(subject),
         _ => Err("expected a subject without @VERSION, such as orders-value"),
@@ -50,15 +50,29 @@ fn parse_reference(text: &str) -> Result<SchemaReference, &'static str> {
 
 impl Args {
     pub(super) async fn definition(&self) -> Result<SchemaDefinition, Failure> {
-        let (path, name) = (self.file.clone(), self.file.display());
-        // On another thread, so that Ctrl-C works while stdin is read.
-        let text = tokio::task::spawn_blocking(move || read(&path)).await.unwrap_or_else(|it| Err(it.into()));
-        let text = text.map_err(|error| Failure::io(&format!("cannot read {name}"), error))?;
-        let format =
-            self.format.map_or_else(|| detect(&self.file, &text), Ok).map_err(|it| it.about(name))?;
-        let (format, references) = (format.name().to_owned(), self.references.clone());
-        Ok(SchemaDefinition { format, text, references, metadata: String::new() })
+        let definition = load(&self.file, self.format, "pass --type").await?;
+        Ok(SchemaDefinition { references: self.references.clone(), ..definition })
     }
+}
+
+/// Reads a schema without references. `type_advice` says how to name its format if that cannot be detected.
+pub(crate) async fn load(
+    file: &Path,
+    format: Option<Format>,
+    type_advice: &str,
+) -> Result<SchemaDefinition, Failure> {
+    let path = file.to_owned();
+    let name = file.display();
+    // On another thread, so that Ctrl-C works while stdin is read.
+    let text = tokio::task::spawn_blocking(move || read(&path)).await.unwrap_or_else(|it| Err(it.into()));
+    let text = text.map_err(|error| Failure::io(&format!("cannot read {name}"), error))?;
+    let format = format.map_or_else(|| detect(file, &text, type_advice), Ok).map_err(|it| it.about(name))?;
+    Ok(SchemaDefinition {
+        format: format.name().to_owned(),
+        text,
+        references: Vec::new(),
+        metadata: String::new(),
+    })
 }
 
 fn read(path: &Path) -> io::Result<String> {
@@ -74,7 +88,7 @@ fn read(path: &Path) -> io::Result<String> {
 }
 
 /// Avro schemas are often saved as `.json`, and any JSON object is a valid JSON Schema, so that extension decides nothing.
-fn detect(path: &Path, text: &str) -> Result<Format, Failure> {
+fn detect(path: &Path, text: &str, type_advice: &str) -> Result<Format, Failure> {
     match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
         Some("avsc") => return Ok(Format::Avro),
         Some("proto") => return Ok(Format::Protobuf),
@@ -88,7 +102,7 @@ fn detect(path: &Path, text: &str) -> Result<Format, Failure> {
         Some("object") => Ok(Format::Json),
         _ if !json.is_object() => Ok(Format::Avro),
         _ if json.get("$schema").or(json.get("properties")).is_some() => Ok(Format::Json),
-        _ => Err(Failure::usage("cannot tell whether this is Avro or JSON Schema: pass --type")),
+        _ => Err(Failure::usage(format!("cannot tell whether this is Avro or JSON Schema: {type_advice}"))),
     }
 }
 

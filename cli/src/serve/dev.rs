@@ -5,6 +5,7 @@ mod command;
 mod contents;
 mod directory;
 mod environment;
+mod schemas;
 
 use std::ffi::OsString;
 use std::io;
@@ -17,9 +18,10 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use self::brokers::{Brokers, Plan};
-use self::contents::{QueueFlag, TopicFlag};
+use self::contents::{ConfigFlag, QueueFlag, TopicFlag};
 use self::directory::Directory;
 use self::environment::Environment;
+use self::schemas::SchemaFlag;
 use super::log_lines::FlushAtEnd;
 use super::logging;
 use crate::args::{Form, Global};
@@ -33,6 +35,7 @@ const EXAMPLES: &str = "Examples:
   caudal dev
   caudal dev --topic orders:6 -- cargo test
   caudal dev -n 3 --queue jobs=tasks:failed -- pytest
+  caudal dev --topic users --topic-config users:cleanup.policy=compact --schema users-value=user.avsc
   caudal dev --free-ports --json --until-stdin-closes";
 
 /// Run a throw-away cluster with every listener, for development and tests
@@ -49,6 +52,12 @@ pub(crate) struct Args {
     /// Create a topic; can be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", value_delimiter = ',')]
     topics: Vec<TopicFlag>,
+    /// Give a setting to a topic of --topic or --queue; can be repeated
+    #[arg(long = "topic-config", value_name = "TOPIC:KEY=VALUE")]
+    topic_configs: Vec<ConfigFlag>,
+    /// Register a schema; TYPE is avro, protobuf or json, and is usually detected; can be repeated
+    #[arg(long = "schema", value_name = "SUBJECT=[TYPE:]FILE")]
+    schemas: Vec<SchemaFlag>,
     /// Create a queue that retries without delay, and its topics; can be repeated
     #[arg(long = "queue", value_name = "NAME=TOPIC[:DEAD_LETTER_TOPIC]")]
     queues: Vec<QueueFlag>,
@@ -80,6 +89,7 @@ pub(crate) fn run(global: &Global, args: &Args, build: String) -> Result<ExitCod
             "a development cluster has no security: omit --profile and --cluster-key",
         ));
     }
+    contents::check(args)?;
     caudal_broker::api::server::set_build(build);
     memory::limit_heaps();
     let runtime = threads::runtime()?;
@@ -129,7 +139,7 @@ async fn serve(global: &Global, args: &Args) -> Result<ExitCode, Failure> {
 async fn prepare(brokers: &mut Brokers, args: &Args) -> Result<Vec<Ready>, Failure> {
     let ready = brokers.ready().await?;
     tokio::select! {
-        created = contents::create(&ready, &args.topics, &args.queues) => created.map(|()| ready.clone()),
+        created = contents::create(&ready, args) => created.map(|()| ready.clone()),
         failure = brokers.failure() => Err(failure),
     }
 }

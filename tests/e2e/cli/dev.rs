@@ -58,6 +58,40 @@ fn a_command_gets_a_cluster_and_none_of_the_users_credentials_and_leaves_nothing
 }
 
 #[test]
+fn topic_settings_and_schemas_are_in_force_when_the_command_starts() {
+    let directory = tempfile::tempdir().unwrap();
+    let cli = cli(directory.path()).in_directory(directory.path());
+    let order = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}"#;
+    fs::write(directory.path().join("order.avsc"), order).unwrap();
+    fs::write(directory.path().join("any.json"), "{}").unwrap();
+    let flags = "dev --topic orders --queue jobs=tasks --topic-config orders:schema.validation.value=full \
+                 --topic-config tasks:max.message.bytes=100KB --schema orders-value=order.avsc --schema any=json:any.json";
+    let script = r#"set -e
+        echo '{"id": 7}' | "$CAUDAL" produce orders --encode
+        if echo invalid | "$CAUDAL" produce orders; then exit 9; fi
+        echo unvalidated | "$CAUDAL" produce tasks
+        "$CAUDAL" schema show any >&2
+        "$CAUDAL" topic describe tasks --json"#;
+    let described: Value = serde_json::from_str(&cli.ok(((flags, "-- sh -c"), [script]))).unwrap();
+    let configs = described["topics"][0]["configs"].as_array().unwrap();
+    assert!(
+        configs.iter().any(|it| it["key"] == "max.message.bytes" && it["value"] == "100000"),
+        "{configs:?}"
+    );
+
+    for (flags, code, error) in [
+        ("--topic orders --topic-config order:retention.ms=1d", 2, "add --topic order"),
+        ("--topic orders --topic-config orders:retention.ms=soon", 125, "topic orders: retention.ms"),
+        ("--schema s=missing.avsc", 125, "cannot read missing.avsc"),
+        ("--schema s=any.json", 2, "avro: or json:"),
+        ("--schema s=avro:any.json", 125, "any.json: "),
+    ] {
+        let stderr = cli.fails(format!("dev {flags} -- true"), code);
+        assert!(stderr.contains(error), "{flags}: {stderr}");
+    }
+}
+
+#[test]
 fn the_exit_code_tells_the_commands_failure_from_the_clusters() {
     let parent = tempfile::tempdir().unwrap();
     let cli = cli(parent.path());

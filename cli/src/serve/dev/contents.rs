@@ -1,4 +1,4 @@
-//! The topics and queues that the flags of `caudal dev` name.
+//! The topics, queues and schemas that the flags of `caudal dev` name.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -8,7 +8,9 @@ use caudal_broker::server::Ready;
 use caudal_client::Client;
 use tokio::time::{sleep, timeout};
 
+use super::{Args, schemas};
 use crate::failure::Failure;
+use crate::values::{Pair, config_pair};
 
 /// For a busy CI machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -29,6 +31,23 @@ impl FromStr for TopicFlag {
             name.to_owned(),
             partitions.ok_or("expected a name and an optional number of partitions, such as orders:6")?,
         ))
+    }
+}
+
+/// `TOPIC:KEY=VALUE`
+#[derive(Debug, Clone)]
+pub(super) struct ConfigFlag {
+    topic: String,
+    setting: Pair,
+}
+
+impl FromStr for ConfigFlag {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<ConfigFlag, &'static str> {
+        let expected = "expected a topic and a setting, such as users:cleanup.policy=compact";
+        let (topic, setting) = text.split_once(':').ok_or(expected)?;
+        Ok(ConfigFlag { topic: topic.to_owned(), setting: config_pair(setting).map_err(|_| expected)? })
     }
 }
 
@@ -62,23 +81,42 @@ impl FromStr for QueueFlag {
     }
 }
 
-/// Creates them, and waits until every broker knows a leader for every partition.
-pub(super) async fn create(
-    ready: &[Ready],
-    topics: &[TopicFlag],
-    queues: &[QueueFlag],
-) -> Result<(), Failure> {
-    let mut admins = Vec::new();
-    for broker in ready {
-        admins.push(Client::builder(&broker.grpc).request_timeout(PATIENCE).connect().await?.admin());
-    }
-    let of_queues = queues.iter().flat_map(|queue| queue.dead_letter_topic.iter().chain([&queue.topic]));
+/// The topics to create, with their numbers of partitions.
+fn all_topics(args: &Args) -> BTreeMap<&String, i32> {
+    let of_queues = args.queues.iter().flat_map(|queue| queue.dead_letter_topic.iter().chain([&queue.topic]));
     let mut all: BTreeMap<_, _> = of_queues.map(|topic| (topic, 1)).collect();
-    all.extend(topics.iter().map(|TopicFlag(name, partitions)| (name, *partitions)));
-    for (name, partitions) in &all {
-        admins[0].new_topic(*name).partitions(*partitions).create().await?;
+    all.extend(args.topics.iter().map(|TopicFlag(name, partitions)| (name, *partitions)));
+    all
+}
+
+/// Rejects a setting for a topic that no flag creates: after a typing error, the tests would run without it.
+pub(super) fn check(args: &Args) -> Result<(), Failure> {
+    let all = all_topics(args);
+    match args.topic_configs.iter().find(|config| !all.contains_key(&config.topic)) {
+        Some(ConfigFlag { topic, .. }) => Err(Failure::usage(format!(
+            "--topic-config names topic {topic}, which is not created: add --topic {topic}"
+        ))),
+        None => Ok(()),
     }
-    for QueueFlag { name, topic, dead_letter_topic } in queues {
+}
+
+/// Creates them, and waits until every broker knows a leader for every partition.
+pub(super) async fn create(ready: &[Ready], args: &Args) -> Result<(), Failure> {
+    let mut clients = Vec::new();
+    for broker in ready {
+        clients.push(Client::builder(&broker.grpc).request_timeout(PATIENCE).connect().await?);
+    }
+    let admins: Vec<_> = clients.iter().map(Client::admin).collect();
+    schemas::register(&clients[0], &args.schemas).await?;
+    let all = all_topics(args);
+    for (name, partitions) in &all {
+        let mut topic = admins[0].new_topic(*name).partitions(*partitions);
+        for config in args.topic_configs.iter().filter(|config| config.topic == **name) {
+            topic = topic.config(&config.setting.key, &config.setting.value);
+        }
+        topic.create().await.map_err(|error| Failure::from(error).about(format_args!("topic {name}")))?;
+    }
+    for QueueFlag { name, topic, dead_letter_topic } in &args.queues {
         let queue = admins[0]
             .new_queue(name)
             .topic(topic)
