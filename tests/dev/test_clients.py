@@ -5,6 +5,8 @@ import os
 import urllib.request
 
 import boto3
+import pytest
+from botocore.exceptions import ClientError
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
@@ -49,3 +51,17 @@ def test_boto3():
     shard = kinesis.put_record(StreamName="clicks", Data=b"hello", PartitionKey="k")["ShardId"]
     iterator = kinesis.get_shard_iterator(StreamName="clicks", ShardId=shard, ShardIteratorType="TRIM_HORIZON")["ShardIterator"]
     assert [record["Data"] for record in kinesis.get_records(ShardIterator=iterator)["Records"]] == [b"hello"]
+
+
+@pytest.mark.parametrize(("service", "operation", "arguments"), [
+    ("s3", "list_buckets", {}),
+    ("s3", "put_object", {"Bucket": "photos", "Key": "a", "Body": b"hello"}),
+    ("sts", "get_caller_identity", {}),
+    ("dynamodb", "list_tables", {}),
+    ("lambda", "list_functions", {}),
+])
+def test_a_call_to_another_aws_service_says_how_to_reach_it(service, operation, arguments):
+    client = boto3.client(service)
+    assert client.meta.endpoint_url.startswith("http://127.0.0.1:")
+    with pytest.raises(ClientError, match="--keep-env AWS_ENDPOINT_URL"):
+        getattr(client, operation)(**arguments)

@@ -98,17 +98,17 @@ pub fn methods() -> Vec<Method> {
         .collect()
 }
 
+/// The error for a request to another service. It is also sent as XML, without escaping.
+pub(crate) const NOT_KINESIS: &str = "this port of Caudal serves only Kinesis Data Streams and Firehose (expected POST / with \
+    X-Amz-Target: Kinesis_20131202.OPERATION or Firehose_20150804.OPERATION); to reach S3 or another service under `caudal dev`, \
+    pass --keep-env AWS_ENDPOINT_URL, and --keep-env for each variable of your region and credentials";
+
 /// The position in [`OPERATIONS`] of the operation that an `X-Amz-Target` names.
 pub(crate) fn find(target: &str) -> Result<usize> {
     let (api, name) = match target.split_once('.') {
         Some(("Kinesis_20131202", name)) => (KINESIS, name),
         Some(("Firehose_20150804", name)) => (FIREHOSE, name),
-        _ => {
-            return Err(Kind::UnknownOperation.error(
-                "this port serves Kinesis Data Streams and Firehose: expected POST / with X-Amz-Target: \
-             Kinesis_20131202.OPERATION or Firehose_20150804.OPERATION",
-            ));
-        }
+        _ => return Err(Kind::UnknownOperation.error(NOT_KINESIS)),
     };
     OPERATIONS.iter().position(|operation| operation.name == name && operation.api == api).ok_or_else(|| {
         let (kind, advice) = match name {

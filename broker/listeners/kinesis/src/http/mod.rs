@@ -1,5 +1,6 @@
 //! Kinesis requests over HTTP.
 
+mod other_service;
 mod request;
 mod signature;
 

@@ -14,6 +14,7 @@ use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
 
+use super::other_service::{self, XML_CONTENT_TYPE};
 use super::signature::{self, Signature};
 use crate::error::{Kind, Result};
 use crate::limits::{BODY_BYTES_MAX, INLINE_BYTES_MAX, PUT_BODY_BYTES_MAX};
@@ -56,6 +57,7 @@ impl Handler for Server {
             let outcome = result.as_ref().map_or_else(|error| outcome_number(error.reason), |_| OK);
             let micros = (!is_stream).then(|| self.context.clock().micros() - since);
             self.context.meter().requests.count(self.first_counter + index, outcome, micros);
+            let mut content_type = if is_stream { events::CONTENT_TYPE } else { encoding.content_type() };
             let (status, body) = match result {
                 Ok(body) => (StatusCode::OK, body),
                 Err(error) => {
@@ -65,12 +67,16 @@ impl Handler for Server {
                         Kind::ServiceUnavailable => StatusCode::SERVICE_UNAVAILABLE,
                         _ => StatusCode::BAD_REQUEST,
                     };
-                    (status, ResponseBody::new(Reply { bytes: error.encode(encoding), next: None }, None))
+                    let xml = other_service::xml_error(&head);
+                    if xml.is_some() {
+                        content_type = XML_CONTENT_TYPE;
+                    }
+                    let bytes = xml.unwrap_or_else(|| error.encode(encoding));
+                    (status, ResponseBody::new(Reply { bytes, next: None }, None))
                 }
             };
             let mut response = Response::new(body);
             *response.status_mut() = status;
-            let content_type = if is_stream { events::CONTENT_TYPE } else { encoding.content_type() };
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response.headers_mut().insert("x-amzn-requestid", since.into());
             response
