@@ -115,6 +115,7 @@ pub struct RequestSlot {
     share: Arc<Share>,
     partial: AtomicUsize,
     served: AtomicUsize,
+    expanded: AtomicUsize,
     charges: Mutex<Charges>,
     is_used: AtomicBool,
 }
@@ -153,8 +154,8 @@ impl RequestSlots {
         self.streams.add(limits::OPEN_REQUEST_BYTES);
         origin.unused.fetch_add(1, Ordering::Relaxed);
         let (slots, origin) = (Arc::clone(self), Arc::clone(origin));
-        let (partial, served, charges, is_used) = Default::default();
-        let slot = RequestSlot { slots, origin, share, partial, served, charges, is_used };
+        let (partial, served, expanded, charges, is_used) = Default::default();
+        let slot = RequestSlot { slots, origin, share, partial, served, expanded, charges, is_used };
         if own > limits::REQUESTS_PER_CLIENT_MAX && !self.close_unused(Some(&slot.share)) {
             return Err(Refusal::Throttled { limit: "the number of requests of one client" });
         }
@@ -283,6 +284,43 @@ impl RequestSlot {
         if bytes > before { self.check_requests(bytes) } else { Ok(()) }
     }
 
+    /// Sets the memory of what is about to be built from the request, such as its batches, in addition to its own bytes.
+    ///
+    /// A request that needs more than a client may have is charged all of that, so it runs alone instead of never. The listener
+    /// must therefore limit `bytes`.
+    ///
+    /// # Errors
+    /// `Throttled`: the client or the broker does not have that memory now.
+    pub fn expands(&self, bytes: usize) -> Result<(), Refusal> {
+        // So little is within the memory of any open request.
+        if bytes <= limits::SHORT_MESSAGE_BYTES {
+            return Ok(());
+        }
+        let own = self.partial.load(Ordering::Relaxed) + self.served.load(Ordering::Relaxed);
+        let charged = bytes.min(self.slots.clients.sizes.requests.client.saturating_sub(own));
+        let before = self.set_expanded(charged);
+        if charged <= before {
+            return Ok(());
+        }
+        // Released at once, or concurrent requests would be rejected for memory that is never used.
+        self.check_requests(own + charged).inspect_err(|_| self.shrinks_to(before))
+    }
+
+    /// At most `bytes` of what [`RequestSlot::expands`] has charged are still in memory.
+    pub fn shrinks_to(&self, bytes: usize) {
+        if self.expanded.load(Ordering::Relaxed) > bytes {
+            self.set_expanded(bytes);
+        }
+    }
+
+    /// Returns the previous value.
+    fn set_expanded(&self, bytes: usize) -> usize {
+        let before = self.expanded.swap(bytes, Ordering::Relaxed);
+        self.share.served.change(before, bytes);
+        self.slots.requests.change(before, bytes);
+        before
+    }
+
     /// Checks the memory of all requests, after one of them has grown to `bytes`.
     fn check_requests(&self, bytes: usize) -> Result<(), Refusal> {
         let sizes = &self.slots.clients.sizes;
@@ -330,6 +368,7 @@ impl Drop for RequestSlot {
         // Lowering the number is never refused.
         let _ = self.holds(0);
         let _ = self.serves(0);
+        self.shrinks_to(0);
         self.handed_out(0);
         self.slots.streams.release(limits::OPEN_REQUEST_BYTES);
         self.origin.open.fetch_sub(1, Ordering::Relaxed);
@@ -516,6 +555,21 @@ mod tests {
         assert!(too_large.to_string().contains("memory_bytes"), "a retry would not help: {too_large}");
         drop(other);
         assert_eq!(shards[0].clients.requests.bytes(), 0);
+    }
+
+    #[test]
+    fn an_expansion_counts_with_its_request_and_an_oversized_one_runs_alone() {
+        let [one, other] = small_shards();
+        let first = one.take(&origin(1)).unwrap();
+        let second = other.take(&origin(2)).unwrap();
+        first.holds(10 << 20).unwrap();
+        first.expands(64 << 20).unwrap();
+        assert!(matches!(second.expands(10 << 20), Err(Refusal::Throttled { .. })));
+        assert!(second.holds(1 << 20).is_ok(), "smaller requests are still served");
+        first.shrinks_to(1 << 20);
+        assert!(second.expands(10 << 20).is_ok());
+        drop((first, second));
+        assert_eq!(one.clients.requests.bytes(), 0);
     }
 
     #[tokio::test]

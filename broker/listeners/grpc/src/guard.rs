@@ -141,6 +141,7 @@ where
             }
         };
         slot.serves(0)?;
+        slot.shrinks_to(0);
         if let Some(status) = response.extensions().get::<tonic::Status>().and_then(understood) {
             response = status.into_http();
         }

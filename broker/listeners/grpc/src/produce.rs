@@ -3,18 +3,31 @@
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Failed, Refusal, invalid};
 use caudal_proto::v1;
+use prost::Message;
 use tonic::{Request, Response, Streaming};
 
 use super::answers::Answers;
 use super::produce_stream;
 use crate::call::{Reply, relay_patience, reply, split};
+use crate::status::status;
 
 pub(crate) async fn produce(request: Request<v1::ProduceRequest>) -> Reply<v1::ProduceResponse> {
     let (patience, (context, request)) = (relay_patience(&request)?, split(request));
+    if let Some(slot) = context.slot() {
+        slot.expands(request.items.iter().map(encoded_bytes).sum()).map_err(|refusal| status(&refusal))?;
+    }
     reply(match patience {
         Some(patience) => context.relay_produce(request, patience).await,
         None => context.produce(request).await,
     })
+}
+
+/// Plain records are copied into a batch, which is about as large as their message.
+fn encoded_bytes(item: &v1::ProduceItem) -> usize {
+    match &item.data {
+        Some(v1::produce_item::Data::Records(records)) => records.encoded_len(),
+        Some(v1::produce_item::Data::Batch(_)) | None => 0,
+    }
 }
 
 pub(crate) fn produce_stream(

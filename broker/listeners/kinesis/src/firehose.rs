@@ -89,6 +89,10 @@ async fn put(call: Call, items: Items) -> Result<Vec<Result<String>>> {
     let Call { streams, request, .. } = call;
     let (is_large, decoding) = (request.bytes() > INLINE_BYTES_MAX, move || decode(&{ request }, items));
     let (buffer, records) = if is_large { streams.context.offload(decoding).await?? } else { decoding()? };
+    if let Some(slot) = streams.context.slot() {
+        // The data is copied into batches.
+        slot.expands(buffer.len())?;
+    }
     let record = |index: usize| (None, &buffer[records[index].clone()], Vec::new());
     let violations = streams.context.invalid_records(&topic, records.len(), &record).await?;
     let rejected: BTreeMap<_, _> = violations

@@ -15,6 +15,9 @@ pub const BACKOFF_MS: RangeInclusive<i64> = 0..=600_000;
 pub const RETENTION_MS: RangeInclusive<i64> = 600_000..=31 * 24 * 3_600_000;
 pub const ACK_DEADLINE_SECONDS_MAX: u32 = 600;
 
+/// What a decoded attribute takes in addition to its text: an entry of a map, and two allocations.
+pub const ATTRIBUTE_MEMORY_BYTES: usize = 128;
+
 /// `expiration_policy.ttl`: all that a `Duration` can hold. Pub/Sub's minimum is not enforced, because the field has no effect.
 pub const EXPIRATION_MS: RangeInclusive<i64> = 0..=315_576_000_000_000;
 

@@ -12,8 +12,8 @@ use caudal_proto::partitioner;
 use tonic::Status;
 
 use crate::limits::{
-    ATTRIBUTE_KEY_BYTES_MAX, ATTRIBUTE_VALUE_BYTES_MAX, ATTRIBUTES_MAX, ORDERING_KEY_BYTES_MAX,
-    PUBLISH_MESSAGES_MAX,
+    ATTRIBUTE_KEY_BYTES_MAX, ATTRIBUTE_MEMORY_BYTES, ATTRIBUTE_VALUE_BYTES_MAX, ATTRIBUTES_MAX,
+    ORDERING_KEY_BYTES_MAX, PUBLISH_MESSAGES_MAX,
 };
 use crate::names::Kind;
 use crate::status::{self, failed, invalid};
@@ -30,6 +30,9 @@ pub(crate) async fn publish(
         return Err(invalid("messages", "at least one message is required"));
     }
     check_count("messages", request.messages.len(), PUBLISH_MESSAGES_MAX).map_err(failed)?;
+    if let Some(slot) = context.slot() {
+        slot.expands(request.messages.iter().map(expanded_bytes).sum()).map_err(failed)?;
+    }
     let topic = topics::find(context, &name).await?;
     check_schemas(context, &topic, &request.messages).await?;
     let mut message_ids = vec![String::new(); request.messages.len()];
@@ -44,6 +47,16 @@ pub(crate) async fn publish(
         }
     }
     Ok(wire::PublishResponse { message_ids })
+}
+
+/// The memory of a message beyond its bytes in the request: its decoded form, and its record in a batch.
+fn expanded_bytes(message: &wire::PubsubMessage) -> usize {
+    // The data is a slice of the request, but strings are copied.
+    let mut bytes = size_of::<wire::PubsubMessage>() + message.data.len() + 2 * message.ordering_key.len();
+    for (key, value) in &message.attributes {
+        bytes += ATTRIBUTE_MEMORY_BYTES + 2 * (key.len() + value.len());
+    }
+    bytes
 }
 
 async fn check_schemas(

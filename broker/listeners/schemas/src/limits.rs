@@ -3,6 +3,9 @@
 /// The largest schema as a JSON string, with its references and metadata.
 pub(crate) const BODY_BYTES_MAX: usize = 3 << 20;
 
+/// What a parsed reference takes in addition to its text.
+pub(crate) const REFERENCE_MEMORY_BYTES: usize = 128;
+
 /// A response of `GET /schemas`, which repeats a schema for each of its versions.
 pub(crate) const LIST_BYTES_MAX: usize = 64 << 20;
 

@@ -91,6 +91,7 @@ impl Server {
         let query = head.uri.query().unwrap_or_default().to_owned();
         let response = (route.serve)(Call { context, path, query, body }).await?;
         slot.holds(0)?;
+        slot.shrinks_to(0);
         Ok(ResponseBody::new(Reply { bytes: response.into_bytes(), next: None }, Some((slot, progress))))
     }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::call::Call;
 use crate::error::Result;
-use crate::limits::TREE_BYTES_MAX;
+use crate::limits::{REFERENCE_MEMORY_BYTES, TREE_BYTES_MAX};
 use crate::schemas::{self, version_json};
 use crate::settings::is_unset;
 
@@ -66,6 +66,10 @@ fn tree(name: &str, json: Option<Box<RawValue>>) -> Result<Option<Value>> {
 
 async fn submitted(call: &mut Call) -> Result<v1::RegisterSchemaRequest> {
     let request = call.parse(Submission::into_request).await?;
+    // The request may wait for its turn before the number of its references is checked.
+    if let Some((slot, definition)) = call.context.slot().zip(request.definition.as_ref()) {
+        slot.expands(definition.references.len() * REFERENCE_MEMORY_BYTES)?;
+    }
     Ok(v1::RegisterSchemaRequest {
         subject: call.subject().to_owned(),
         normalize: call.flag("normalize"),

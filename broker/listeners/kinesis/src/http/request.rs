@@ -116,6 +116,7 @@ impl Server {
         let streams = Streams::new(context, Arc::clone(&self.updates));
         let reply = (operation.run)(Call { streams, request, region: region.to_owned() }).await?;
         slot.holds(0)?;
+        slot.shrinks_to(0);
         Ok(ResponseBody::new(reply, Some((slot, progress))))
     }
 
