@@ -1,5 +1,6 @@
 //! Parses requests of the group service, and refuses invalid ones before memory is taken for them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
@@ -21,7 +22,8 @@ fn topic(context: &RequestContext, id: &bytes::Bytes, name: &str) -> Result<Arc<
     context.topic(Some(&v1::TopicRef { topic: Some(reference) }))
 }
 
-/// The partitions that a request names; a topic without partitions stands for all of its partitions.
+/// The partitions that a request names; a topic without partitions stands for all of its partitions. Each is returned
+/// once, because its metadata in a response can be thousands of times as large as its number.
 ///
 /// # Errors
 /// A partition does not exist, or there are more than a group may have.
@@ -42,6 +44,8 @@ pub(super) fn partitions(
         }
         check_count("topics", found.len(), GROUP_PARTITIONS_MAX)?;
     }
+    let mut named_before = BTreeSet::new();
+    found.retain(|id| named_before.insert(*id));
     Ok(found)
 }
 

@@ -21,12 +21,15 @@ use caudal_broker_api::budget::{LOOK, RequestSlot};
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::listener::{Alarm, Connection, ReplayThread, Task, is_replay_thread};
 use caudal_broker_api::records::Waiter;
-use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader, request_size};
+use caudal_kafka::{Api, Error, ErrorCode, Output, REQUEST_ELEMENTS_MAX, RequestHeader, request_size};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::affinity::Reservation;
 use super::incoming::{Incoming, Partial};
-use super::limits::{ORDINARY_REQUEST_BYTES, READ_BYTES, SEND_STEP_BYTES, WRITE_PIECES_MAX};
+use super::limits::{
+    ELEMENT_MEMORY_BYTES, EXPANDS_FROM_BYTES, ORDINARY_REQUEST_BYTES, READ_BYTES, SEND_STEP_BYTES,
+    WRITE_PIECES_MAX,
+};
 use super::produce::Produces;
 use super::throttle::Throttle;
 use super::{Kafka, sasl, share, table};
@@ -301,6 +304,11 @@ impl Session {
             };
             if !has_room {
                 return Ok(false);
+            }
+            // A request that waits for other clients must not hold memory that they need.
+            if body.len() > EXPANDS_FROM_BYTES && !table::may_wait(header.api) {
+                let elements = (body.len() / size_of::<i32>()).min(REQUEST_ELEMENTS_MAX);
+                slot.built(body.len() + elements * ELEMENT_MEMORY_BYTES);
             }
             // It counts as an answer now: the client's next large request need not wait for what this one waits for.
             self.partial.holds(&self.kafka.context, self.incoming.bytes.len())?;

@@ -34,6 +34,15 @@ pub(super) const PRODUCE_MS_MAX: u64 = 10 * 60 * 1000;
 /// The least time that a `Produce` request waits for this broker's own disk: its timeout only bounds the wait for other replicas.
 pub(super) const PRODUCE_LOCAL_MS: u64 = 30_000;
 
+/// Rejected batches of one `Produce` request that get a message with their code. Each message can repeat the topic's name.
+pub(super) const PRODUCE_MESSAGES_MAX: usize = 100;
+
+/// A larger request is charged for what its elements become, until its response is built.
+pub(super) const EXPANDS_FROM_BYTES: usize = 4 * 1024;
+
+/// What an element of a request, such as a partition's number, takes once it is decoded and has its result.
+pub(super) const ELEMENT_MEMORY_BYTES: usize = 256;
+
 /// Unwritten batches of idempotent producers that a connection remembers: those in flight, and as many rejected ones.
 pub(super) const UNWRITTEN_BATCHES_MAX: usize = 2 * PRODUCE_IN_FLIGHT_MAX;
 

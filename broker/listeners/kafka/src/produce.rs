@@ -18,7 +18,7 @@ use self::pending::{Pending, PendingRequest, Place};
 use super::affinity::Streak;
 use super::connection::Closed;
 use super::first_sequences::{FirstSequences, Position, topic_key};
-use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MS_MAX};
+use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MESSAGES_MAX, PRODUCE_MS_MAX};
 use super::sequence_gaps::Refused;
 use super::throttle::{self, Throttle};
 use super::{Kafka, codes};
@@ -111,6 +111,7 @@ impl Produces {
             replicas_due_micros: since_micros + 1000 * timeout_ms,
             answered_before: self.pending.answered(),
             open: 0,
+            rejected: 0,
             topics: 0,
             throttle_time_ms: 0,
             node_endpoints: Vec::new(),
@@ -229,6 +230,10 @@ impl Produces {
             None => refusal,
         };
         refuse(result, request.version, kafka, (id, view), &refusal, &mut request.node_endpoints);
+        request.rejected += 1;
+        if request.rejected > PRODUCE_MESSAGES_MAX {
+            result.error_message = None;
+        }
         Ok(())
     }
 

@@ -211,6 +211,8 @@ async fn committed(
     let Some(topics) = topics else {
         return Ok(all(kafka, offsets.keys().chain(&pending).collect(), result));
     };
+    // Each partition once, even if it is named several times: its metadata can be a thousand times as large as its number.
+    let mut named_before = BTreeSet::new();
     let one = |topic: &offset_fetch::Topic| {
         let known = match topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil()) {
             Err(refusal) if codes::not_allowed(&refusal).is_some() => {
@@ -225,7 +227,10 @@ async fn committed(
             let id = known.as_ref().map(|topic| PartitionId { topic: topic.id, partition: *partition });
             id.as_ref().map_or_else(|| told(*partition, None), result)
         };
-        let partitions = topic.partition_indexes.iter().map(found).collect();
+        let is_new = |partition: &&i32| {
+            known.as_ref().is_none_or(|topic| named_before.insert((topic.id, **partition)))
+        };
+        let partitions = topic.partition_indexes.iter().filter(is_new).map(found).collect();
         let name = topic.name.clone();
         Ok(offset_fetch::TopicResult { name, partitions, ..offset_fetch::TopicResult::default() })
     };

@@ -50,6 +50,8 @@ pub(super) struct PendingRequest {
     pub(super) answered_before: u64,
     /// Batches without an outcome.
     pub(super) open: usize,
+    /// Batches with an error.
+    pub(super) rejected: usize,
     pub(super) topics: usize,
     pub(super) throttle_time_ms: i32,
     pub(super) node_endpoints: Vec<NodeEndpoint>,
