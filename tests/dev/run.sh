@@ -8,7 +8,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/../../examples/brokers.sh"
 
 python3 -m venv "$scratch/venv"
-"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile pytest==9.2.0 boto3==1.45.8 \
+"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile pytest==9.2.0 boto3==1.45.8 cloudevents==2.2.0 \
     'confluent-kafka[avro]==2.16.2' kafka-python==3.0.13 google-cloud-pubsub==2.44.1 'grpcio-tools>=1.66,<2'
 npm install --silent --no-audit --no-fund --prefix "$scratch" kafkajs@2.2.4
 export NODE_PATH=$scratch/node_modules

@@ -5,14 +5,15 @@ use std::io::{BufReader, Write};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use caudal_client::NewRecord;
-use caudal_harness::{Broker, Fixture};
+use caudal_harness::{Broker, Fixture, wait};
 use caudal_tests::console::{Client, Response};
 use caudal_tests::http::{raw, status};
-use caudal_tests::sdk;
+use caudal_tests::{pubsub, sdk};
 use serde_json::{Value, json};
 
 const JSON: &str = "Content-Type: application/json\r\n";
 const LINES: &str = "Content-Type: application/x-ndjson\r\n";
+const TEXT: &str = "Content-Type: text/plain\r\n";
 
 const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"}]}"#;
 
@@ -93,7 +94,8 @@ fn an_invalid_request_gets_a_client_error_and_writes_nothing() {
         .topic("t -p 2 -c max.message.bytes=2000")
         .topic("latest -c cleanup.policy=compact")
         .broker();
-    let (large, huge) = (format!("[1, \"{}\"]", "x".repeat(3000)), format!("[1{}]", " ".repeat(4 << 20)));
+    let (large, huge) = (format!("[1, \"{}\"]", "x".repeat(3000)), format!("[1{}]", " ".repeat(16 << 20)));
+    let (shared_key, many) = (format!("t?key={}", "k".repeat(1000)), "0\n".repeat(70_000));
     let (origin, rebound) =
         (format!("{JSON}Origin: https://site.example\r\n"), format!("{JSON}Host: site.example\r\n"));
     for (target, headers, body, expected, words) in [
@@ -102,12 +104,15 @@ fn an_invalid_request_gets_a_client_error_and_writes_nothing() {
         ("t", JSON, Some(&*large), 400, "records[1]"),
         ("t", JSON, Some(&*huge), 400, "exceeds the limit"),
         ("t?key_field=id", JSON, Some(r#"[{"id": 1}, {}]"#), 400, "records[1]"),
+        (&shared_key, LINES, Some(&*many), 400, "several requests"),
+        ("t?headers=x-event,Authorization", JSON, Some("1"), 400, "never stored"),
+        ("t?headers=x-gitlab-token", JSON, Some("1"), 400, "never stored"),
         ("t?keyfield=id", JSON, Some("1"), 400, "key_field"),
         ("t?partition=2", JSON, Some("1"), 404, "partition"),
         ("latest", JSON, Some("1"), 400, "compacted"),
         ("absent", JSON, Some("1"), 404, "absent"),
         ("__groups", JSON, Some("1"), 403, "internal"),
-        ("t", "Content-Type: text/plain\r\n", Some("1"), 400, "Content-Type"),
+        ("t", "Content-Type: text/plain\r\n", Some("1"), 400, "parameter raw"),
         ("t", &origin, Some("1"), 403, "browsers"),
         ("t", &rebound, Some("1"), 403, "http.hosts"),
         ("t?partition=0", "Sec-Fetch-Site: cross-site\r\n", None, 403, "browsers"),
@@ -119,6 +124,122 @@ fn an_invalid_request_gets_a_client_error_and_writes_nothing() {
         assert!(status == expected && text.contains(words), "{target} {headers}: {status} {text}");
     }
     assert_eq!(broker.ok("consume t latest -e"), "");
+}
+
+/// Each record of the topic `t` as `KEY|VALUE|HEADERS`.
+fn stored(broker: &Broker) -> Vec<String> {
+    let text = broker.ok(("consume t -e -f", ["%k|%v|%h{%k=%v;}~"]));
+    text.split_terminator('~').map(str::to_owned).collect()
+}
+
+#[test]
+fn event_trace_and_listed_headers_are_kept_and_credentials_are_not() {
+    let broker = Fixture::new().topic("t").broker();
+    let others = "Authorization: Basic c2VjcmV0\r\nCookie: a=b\r\nX-Api-Key: secret\r\nX-Other: 1\r\n";
+    let event = "Ce-Specversion: 1.0\r\nce-subject: Jos%C3%A9\r\n";
+    for (target, headers, body) in [
+        (
+            "t?headers=X-GitHub-Event,absent",
+            format!("{JSON}X-GitHub-Event: push\r\ntraceparent: 00-1\r\n"),
+            "[1,2]",
+        ),
+        ("t", format!("{event}{JSON}"), "[3,4]"),
+        ("t", event.to_owned(), ""),
+        ("t", "Content-Type: application/cloudevents+json; charset=utf-8\r\n".to_owned(), "{}"),
+        ("t", "Content-Type: application/cloudevents-batch+json\r\n".to_owned(), "[{}]"),
+    ] {
+        assert_eq!(call(&broker, target, &(headers + others), Some(body)).0, 200, "{body}");
+    }
+    let expected = [
+        "|1|x-github-event=push;traceparent=00-1;",
+        "|2|x-github-event=push;traceparent=00-1;",
+        "|[3,4]|ce_specversion=1.0;ce_subject=José;content-type=application/json;",
+        "||ce_specversion=1.0;ce_subject=José;",
+        "|{}|content-type=application/cloudevents+json; charset=utf-8;",
+        "|{}|content-type=application/cloudevents+json;",
+    ];
+    assert_eq!(stored(&broker), expected);
+}
+
+#[test]
+fn a_raw_body_is_one_record_unless_a_browser_may_have_sent_it() {
+    let broker = Fixture::new().topic("t").broker();
+    for sign in
+        ["Origin: null", "Referer: http://site.example/", "Sec-Fetch-Dest: empty", "User-Agent: Mozilla/5.0"]
+    {
+        for content_type in [TEXT, "Content-Type: application/x-www-form-urlencoded\r\n", ""] {
+            let (status, text) = call(&broker, "t?raw", &format!("{content_type}{sign}\r\n"), Some("forged"));
+            assert!(status == 403 && text.contains("browsers"), "{sign}: {text}");
+        }
+    }
+    for (target, headers, body) in [
+        ("t?raw", JSON, " [1, 2]\n"),
+        ("t?raw&key_field=id", "", r#"{"id": 7} "#),
+        // What `fetch` sends in Node.js.
+        ("t?raw=true&key=k", &format!("{TEXT}Sec-Fetch-Mode: cors\r\nUser-Agent: node\r\n"), "a=1&b=%20"),
+        // PowerShell calls itself Mozilla.
+        ("t", &format!("{JSON}User-Agent: Mozilla/5.0\r\n"), "3"),
+    ] {
+        assert_eq!(call(&broker, target, headers, Some(body)).0, 200, "{target}");
+    }
+    let expected = [
+        "| [1, 2]\n|content-type=application/json;",
+        r#"7|{"id": 7} |"#,
+        "k|a=1&b=%20|content-type=text/plain;",
+        "|3|",
+    ];
+    assert_eq!(stored(&broker), expected);
+}
+
+#[test]
+fn the_batch_of_a_log_shipper_is_stored_in_order_however_many_lines_it_has() {
+    let broker = Fixture::new().topic("t").broker();
+    let lines: String = (0..50_000).map(|number| format!("{{\"log\":\"{number:0>100}\"}}\n")).collect();
+    let compressed = pubsub::gzip(lines.as_bytes());
+    let head = request("t", &format!("{LINES}Content-Encoding: gzip\r\n"), Some(""));
+    let head = head.replace("Content-Length: 0", &format!("Content-Length: {}", compressed.len()));
+    let response = raw(broker.address(), &[head.as_bytes(), &compressed].concat());
+    let written: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+    assert!(column(&written, "offset") == Value::from_iter(0..50_000));
+    assert!(broker.ok("consume t -e") == lines);
+}
+
+#[test]
+fn a_temporary_rejection_asks_for_a_retry_and_rejections_are_logged_with_their_topic() {
+    let broker = Fixture::new().topic("logs").topic("migrating -c import.source=old").broker();
+    for _ in 0..100 {
+        assert_eq!(call(&broker, "logs?key=private", LINES, Some("{")).0, 400);
+    }
+    let response = raw(broker.address(), request("migrating", JSON, Some("1")).as_bytes());
+    assert!(status(&response) == 503 && response.contains("retry-after: 1"), "{response}");
+    let log = wait::until("both topics are logged", || wait::contains(broker.log(), "status=503"));
+    let lines: Vec<_> = log.lines().filter(|line| line.contains("to write records failed")).collect();
+    assert!(lines.len() < 50 && !log.contains("private"), "{log}");
+    assert!(
+        lines[0].contains(r#"topic="logs" status=400"#) && lines[0].contains("line 1 is not JSON"),
+        "{log}"
+    );
+    assert!(lines[lines.len() - 1].contains("migrating"), "{log}");
+}
+
+#[test]
+fn only_a_program_that_posts_records_over_tls_is_asked_for_a_password() {
+    let broker = Fixture::new().secured().topic("t").broker();
+    let mut program = Client::anonymous(&broker).with("content-type", "application/json");
+    program.address = broker.address().parse().unwrap();
+    let path = "/v1/topics/t/records";
+    let challenge = |response: Response| {
+        assert_eq!(response.status, 401);
+        response.header("www-authenticate").split(' ').next().unwrap().to_owned()
+    };
+    assert_eq!(challenge(program.send("POST", path, "1")), "Basic");
+    assert_eq!(challenge(program.get(path)), "Bearer");
+    assert_eq!(challenge(program.send("POST", "/v1/projects/p/topics/t:publish", "{}")), "Bearer");
+    for (name, value) in [("user-agent", "Mozilla/5.0"), ("referer", "https://site.example/")] {
+        assert_eq!(challenge(program.with(name, value).send("POST", path, "1")), "Bearer");
+    }
+    let plaintext = raw(broker.address(), request("t", JSON, Some("1")).as_bytes());
+    assert!(status(&plaintext) == 401 && !plaintext.contains("Basic realm"), "{plaintext}");
 }
 
 #[test]
@@ -142,12 +263,21 @@ fn documents_are_encoded_with_the_topics_subjects_and_validated() {
     ok(&broker, "bare", Some(r#"{"id": 21}"#));
     assert_eq!(broker.ok(("consume t -o 1 -e -f", ["%k{hex} %v{hex}"])), "00000000022a 00000000012a");
     assert_eq!(broker.ok("consume bare -e -f %v{hex}"), "2a");
+    assert_eq!(call(&broker, "checked?raw", TEXT, Some("1")).0, 400, "raw bodies are validated");
 
     broker.input("000000007b00\n").ok(r"produce t -f %v{hex}\n");
     let page = ok(&broker, "t?offset=1", None);
     assert_eq!([&page["records"][0]["key"], &page["records"][0]["value"]], [&json!(21), &json!({"id": 21})]);
     assert_eq!(page["decode_errors"][0]["offset"], 2, "{page}");
     assert_eq!(column(&ok(&broker, "bare", None), "value"), json!([{"id": 21}]));
+
+    // The data of an event is encoded, and is then no longer of the request's type. A raw body is never encoded.
+    assert_eq!(
+        call(&broker, "bare", &format!("{JSON}ce-specversion: 1.0\r\n"), Some(r#"{"id": 21}"#)).0,
+        200
+    );
+    assert_eq!(call(&broker, "bare?raw", "", Some("*")).0, 200);
+    assert_eq!(broker.ok(("consume bare -o 1 -e -f", ["%v{hex} %h{%k};"])), "2a ce_specversion;2a ;");
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod console;
 mod damage;
 mod deleted_files;
 mod environment;
+mod expansion;
 mod failover;
 mod fetch;
 mod first_minute;

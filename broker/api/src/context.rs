@@ -25,6 +25,7 @@ use crate::groups::ends::Ends;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::queues::QueueMemory;
 use crate::records::growth::RoutedWrites;
+use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
 use crate::remote::Connections;
 use crate::remote::headers::ForwardHeaders;
@@ -44,6 +45,7 @@ pub struct RequestContext {
     pub(crate) readers: Readers,
     pub(crate) inflating: Inflating,
     pub(crate) validating: Arc<Validating>,
+    pub(crate) rejections: Arc<RejectionLog>,
     /// Limits how many groups are described at a time for this shard's connections.
     pub(crate) describing: Arc<Permits>,
     pub(crate) slots: Arc<RequestSlots>,

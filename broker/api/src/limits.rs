@@ -86,6 +86,9 @@ pub const VALIDATING_PER_USER: usize = 6;
 /// A topic's rejected records are logged at most once in this time.
 pub const REJECTION_LOG_MS: u64 = 10_000;
 
+/// Pairs of a topic and an HTTP status that are logged in that time.
+pub const REJECTION_LOG_KINDS_MAX: usize = 100;
+
 /// Threads that read the schema registry, and as many that check schemas.
 pub const REGISTRY_THREADS: usize = 4;
 

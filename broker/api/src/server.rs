@@ -39,6 +39,7 @@ use crate::limits::{
 };
 use crate::listener::Starting;
 use crate::queues::dead_letters;
+use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
 use crate::remote::headers::ForwardHeaders;
 use crate::remote::{Connections, outages};
@@ -112,6 +113,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());
     let clients = Arc::new(Clients::new(views.sizing));
     let validating = Arc::new(Validating::new(views.sizing.decompressed_batches()));
+    let rejections = Arc::new(RejectionLog::default());
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling), Arc::clone(&clients));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
@@ -123,6 +125,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         readers: readers.clone(),
         inflating: inflating.clone(),
         validating: Arc::clone(&validating),
+        rejections: Arc::clone(&rejections),
         describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
         slots: Arc::new(RequestSlots::new(Arc::clone(meter), Arc::clone(&clients))),
         turns: Turns::new(clock),

@@ -100,7 +100,12 @@ impl Client {
             return Ok(response);
         }
         let error = error_text(&decoded(response).await);
-        assert_eq!(status, if error.starts_with("InternalFailure") { 500 } else { 400 }, "{error}");
+        let expected = match &error {
+            error if error.starts_with("InternalFailure") => 500,
+            error if error.starts_with("ServiceUnavailable") => 503,
+            _ => 400,
+        };
+        assert_eq!(status, expected, "{error}");
         Err(error)
     }
 

@@ -149,11 +149,15 @@ fn other_protocols(broker: &Broker) -> Vec<Load> {
 
     let headers = "host: localhost\r\ncontent-type: application/json\r\n";
     let records = post("/v1/topics/plain/records", headers, json!(vec![&text; 4]).to_string().as_bytes());
+    // 33 KB that become 30 MB of records.
+    let path = format!("/v1/topics/plain/records?key={}", &text[..30_000]);
+    let shared_key = post(&path, headers, json!(vec![0; 1000]).to_string().as_bytes());
     let schema = post("/subjects/greedy/versions", headers, &vec![b' '; 3 << 20]);
     vec![
         load("Pub/Sub: publish", 24, publish),
         load("Kinesis: PutRecords", 24, Action::Repeats { listener: "kinesis", request: put }),
         load("HTTP: records", 50, Action::Repeats { listener: "grpc", request: records }),
+        load("HTTP: a shared key", 40, Action::Repeats { listener: "grpc", request: shared_key }),
         load(
             "registry: incomplete requests",
             100,

@@ -2,6 +2,7 @@
 //! to the request and not to the connection, which a proxy may share among clients.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -108,6 +109,10 @@ impl ClientConnection {
     /// Lets the client log in without TLS.
     pub fn allow_plaintext(&mut self) {
         self.anonymous.allows_plaintext = true;
+    }
+
+    pub(crate) fn address(&self) -> IpAddr {
+        self.anonymous.address
     }
 
     pub fn is_encrypted(&self) -> bool {

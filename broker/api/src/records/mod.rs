@@ -21,6 +21,7 @@ mod produce;
 mod producers;
 mod read_ahead;
 pub(crate) mod reading;
+pub(crate) mod rejections;
 mod stream;
 mod tiered;
 pub(crate) mod validation;

@@ -99,14 +99,26 @@ pub const REST_PIECE_BYTES: usize = 64 * 1024;
 /// How long the rest of a rejected REST request is read. Closing the connection earlier would hide the error from the client.
 pub const DISCARD_MS: u64 = 2_000;
 
-/// Records that one HTTP request writes or reads.
+/// Records that one HTTP request reads.
 pub const HTTP_RECORDS_MAX: usize = 1000;
 
 /// Records that an HTTP request reads unless it says otherwise.
 pub const HTTP_RECORDS_DEFAULT: usize = 100;
 
-/// The body of such a request. A response ends with the record that exceeds it.
+/// A response ends with the record that exceeds this size.
 pub const HTTP_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The body of a request that writes records. By default, log shippers send up to 10 MiB.
+pub const HTTP_POST_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The memory of its records, each with its own copy of the key and the headers. It equals that of a decompressed batch.
+pub const HTTP_EXPANDED_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// What each record counts in addition: its position and its framing in a batch, and later its part of the response.
+pub const HTTP_RECORD_BYTES: usize = 64;
+
+/// Records of this size are charged, and are copied into batches, in one step.
+pub const HTTP_STEP_BYTES: usize = 128 * 1024;
 
 /// A body up to this size is parsed on the shard's thread, unless it is encoded with a schema.
 pub const HTTP_INLINE_BYTES_MAX: usize = 32 * 1024;

@@ -17,6 +17,7 @@ use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::listener::{GrpcMethod, RestCall};
 use serde_json::json;
 use tonic::body::Body;
+use tonic::codegen::http::header::{RETRY_AFTER, WWW_AUTHENTICATE};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
 use tonic::{Code, Status};
@@ -26,6 +27,8 @@ use crate::extensions::Extensions;
 use crate::limits::{HTTP2_HEADERS_BYTES_MAX, JSON_GROWTH};
 use crate::status::status;
 use crate::{METHODS, counted};
+
+const BEARER_CHALLENGE: &str = "Bearer realm=\"caudal\"";
 
 /// A web page can set gRPC's content type only after a preflight request, and none succeeds.
 pub(crate) fn is_not_grpc(request: &Request<Body>) -> bool {
@@ -66,7 +69,24 @@ pub(crate) async fn respond(
     if result.is_err() && head.version != Version::HTTP_2 {
         body::discard(body).await;
     }
-    result.map_or_else(|status| failure(&status), response)
+    result.map_or_else(|status| reject(context, &head, &status), response)
+}
+
+/// The response to a failed request. A request to write records is also logged, and may be asked for a password.
+fn reject(context: &RequestContext, head: &Parts, status: &Status) -> Response<Body> {
+    let mut response = failure(status);
+    let client = head.extensions.get::<Arc<ClientConnection>>();
+    let Some((topic, client)) = records::posted_topic(head).zip(client) else { return response };
+    context.log_rejected_write(client, topic, response.status().as_u16(), status.message());
+    // Without TLS, the client would reveal its password. A browser would remember it, and send it for any website.
+    let may_offer_basic = client.is_encrypted() && browsers::sign_of_browser(&head.headers).is_none();
+    if may_offer_basic && response.status() == StatusCode::UNAUTHORIZED {
+        // Basic comes first, because some clients read only one challenge.
+        let basic = HeaderValue::from_static("Basic realm=\"caudal\", charset=\"UTF-8\"");
+        response.headers_mut().insert(WWW_AUTHENTICATE, basic);
+        response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(BEARER_CHALLENGE));
+    }
+    response
 }
 
 async fn serve(
@@ -95,6 +115,8 @@ async fn serve(
     }
     let json = (call.serve)(context.clone(), json).await?;
     slot.holds(0).map_err(rejected)?;
+    // The response to a write has not waited for memory, and can be far larger than its request.
+    slot.shrinks_to(json.len());
     let reading = context.watch_progress(client);
     Ok(Body::new(body::Pieces::new(json.into(), slot, reading)))
 }
@@ -144,10 +166,10 @@ pub(crate) fn failure(status: &Status) -> Response<Body> {
     let mut response = response(Body::new(format!("{}\n", json!({"error": error}))));
     *response.status_mut() = code;
     if code == StatusCode::UNAUTHORIZED {
-        // With Basic, a browser would ask for a password and remember it.
-        response
-            .headers_mut()
-            .insert("www-authenticate", HeaderValue::from_static("Bearer realm=\"caudal\""));
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(BEARER_CHALLENGE));
+    }
+    if matches!(code, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     }
     response
 }

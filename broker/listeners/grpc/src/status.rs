@@ -110,6 +110,14 @@ pub(crate) fn for_http(error: PartitionError) -> Status {
     Status::with_error_details(code, error.message, details)
 }
 
+/// The same for a write, whose sender may discard its records after a 4xx status.
+pub(crate) fn for_http_write(error: PartitionError) -> Status {
+    // A migration or an upgrade ends, and a retry finds a topic that was created again.
+    let is_temporary =
+        matches!(error.reason(), Reason::ImportMode | Reason::OldBroker | Reason::UnknownTopicId);
+    for_http(PartitionError { retriable: error.retriable || is_temporary, ..error })
+}
+
 /// Replaces tonic's status for bytes that are no valid message: the fault is the client's, and tonic calls it internal. `None`
 /// for any other status.
 pub(crate) fn understood(said: &Status) -> Option<Status> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::budget::{Progress, RequestSlot};
 use caudal_broker_api::errors::{Refusal, check_count, invalid};
@@ -54,7 +54,11 @@ pub(super) async fn decompress(
     match encoding {
         "" | "identity" => Ok(body),
         "gzip" => {
-            let inflate = move || gzip::inflate(&body, bytes_max).map(|it| it[PREFIX_BYTES..].to_vec());
+            let inflate = move || {
+                let mut message = gzip::inflate(&body, bytes_max)?;
+                message.advance(PREFIX_BYTES);
+                Ok(Vec::from(message))
+            };
             context.offload(inflate).await?
         }
         _ => Err(invalid("Content-Encoding", "only gzip is supported")),

@@ -7,9 +7,9 @@ use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{HeaderMap, Method};
 
-use super::header;
+use super::{header, records};
 
-/// The media types that a request may have.
+/// The media types that a web page cannot send without a preflight request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Content {
     Json,
@@ -18,13 +18,39 @@ pub(super) enum Content {
 
 impl Content {
     pub(super) fn of(headers: &HeaderMap) -> Option<Content> {
-        let media_type = header(headers, "content-type").split(';').next().unwrap_or_default();
-        match media_type.trim().to_ascii_lowercase().strip_prefix("application/")? {
+        match media_type(headers).to_ascii_lowercase().strip_prefix("application/")? {
             "x-ndjson" | "jsonl" => Some(Content::JsonLines),
-            "json" | "cloudevents+json" | "vnd.api+json" => Some(Content::Json),
+            "json" | "cloudevents+json" | "cloudevents-batch+json" | "vnd.api+json" => Some(Content::Json),
             _ => None,
         }
     }
+}
+
+fn media_type(headers: &HeaderMap) -> &str {
+    header(headers, "content-type").split(';').next().unwrap_or_default().trim()
+}
+
+pub(super) fn has_media_type(headers: &HeaderMap, expected: &str) -> bool {
+    media_type(headers).eq_ignore_ascii_case(expected)
+}
+
+/// A header which suggests that a browser has sent the request. Old browsers omit those of [`is_browser`].
+pub(super) fn sign_of_browser(headers: &HeaderMap) -> Option<&str> {
+    for (name, value) in headers {
+        let is_sign = match name.as_str() {
+            "origin" | "referer" => true,
+            "user-agent" => {
+                value.as_bytes().starts_with(b"Mozilla/") || value.as_bytes().starts_with(b"Opera/")
+            }
+            // Node.js sends this one, but a browser never sends it alone.
+            "sec-fetch-mode" => false,
+            other => other.starts_with("sec-fetch-"),
+        };
+        if is_sign {
+            return Some(name.as_str());
+        }
+    }
+    None
 }
 
 pub(super) fn is_browser(headers: &HeaderMap) -> bool {
@@ -43,11 +69,20 @@ pub(super) fn reject(head: &Parts, is_encrypted: bool, hosts: &[String]) -> Resu
             shown(host)
         )));
     }
-    // Older browsers submit forms without an origin. These types, like all other methods that write, need a preflight request.
-    if head.method == Method::POST && Content::of(&head.headers).is_none() {
+    // Older browsers submit forms without an origin. JSON, like all other methods that write, needs a preflight request.
+    let needs_no_preflight = head.method == Method::POST && Content::of(&head.headers).is_none();
+    if !needs_no_preflight {
+        return Ok(());
+    }
+    if records::posted_topic(head).is_none() {
         return Err(Status::invalid_argument(
-            "a POST request needs the header Content-Type: application/json, or application/x-ndjson for JSON Lines",
+            "a POST request needs the header Content-Type: application/json",
         ));
     }
-    Ok(())
+    match sign_of_browser(&head.headers) {
+        Some(name) => Err(Status::permission_denied(format!(
+            "requests from web browsers are not allowed, and the header {name} suggests one: remove it, or send JSON"
+        ))),
+        None => Ok(()),
+    }
 }

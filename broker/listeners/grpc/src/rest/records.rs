@@ -1,7 +1,10 @@
 //! `POST` and `GET /v1/topics/TOPIC/records`: writes and reads JSON, as `Produce` and `Fetch` do for gRPC clients.
 
 mod documents;
+mod headers;
+mod prepared;
 mod read;
+mod request;
 mod write;
 
 use std::collections::BTreeMap;
@@ -15,33 +18,43 @@ use tonic::Status;
 use tonic::codegen::http::Method;
 use tonic::codegen::http::request::Parts;
 
-use super::browsers::Content;
-use crate::limits::{HTTP_BODY_BYTES_MAX, JSON_GROWTH};
+use self::request::Request;
+use crate::limits::{HTTP_POST_BYTES_MAX, JSON_GROWTH};
 use crate::status::for_http;
+
+fn topic(head: &Parts) -> Option<&str> {
+    head.uri.path().strip_prefix("/v1/topics/")?.strip_suffix("/records")
+}
+
+/// `None` unless the request writes records.
+pub(super) fn posted_topic(head: &Parts) -> Option<&str> {
+    topic(head).filter(|_| head.method == Method::POST)
+}
 
 /// `None` if the request is for another route.
 pub(super) fn call(head: &Parts) -> Option<(GrpcMethod, RestCall)> {
-    let topic = head.uri.path().strip_prefix("/v1/topics/")?.strip_suffix("/records")?.to_owned();
-    let query = head.uri.query().unwrap_or_default().to_owned();
+    let topic = topic(head)?;
     let (method, operation, serve): (_, _, RestHandler) = match head.method {
         Method::POST => {
-            let content = Content::of(&head.headers).unwrap_or(Content::Json);
-            let idempotency_key = head.headers.get(write::IDEMPOTENCY_KEY).map(|key| key.as_bytes().to_vec());
-            let request = write::Request { topic, query, content, idempotency_key };
+            // An error is reported only after the login.
+            let request = Request::parse(topic, head);
+            let serve: RestHandler = Box::new(|context, body| {
+                Box::pin(async move { write::serve(context, request.map_err(failed)?, body).await })
+            });
+            (methods::PRODUCE.info, Operation::Write, serve)
+        }
+        Method::GET => {
+            let topic = topic.to_owned();
+            let query = head.uri.query().unwrap_or_default().to_owned();
             (
-                methods::PRODUCE.info,
-                Operation::Write,
-                Box::new(|context, body| Box::pin(write::serve(context, request, body))),
+                methods::FETCH.info,
+                Operation::Read,
+                Box::new(|context, _| Box::pin(read::serve(context, topic, query))),
             )
         }
-        Method::GET => (
-            methods::FETCH.info,
-            Operation::Read,
-            Box::new(|context, _| Box::pin(read::serve(context, topic, query))),
-        ),
         _ => return None,
     };
-    let request_bytes_max = HTTP_BODY_BYTES_MAX / JSON_GROWTH;
+    let request_bytes_max = HTTP_POST_BYTES_MAX / JSON_GROWTH;
     let guard = GrpcMethod { needs: Needs::Topic(operation), request_bytes_max, returns_records: false };
     Some((guard, RestCall { path: method.path.to_owned(), serve }))
 }

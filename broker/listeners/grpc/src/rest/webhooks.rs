@@ -20,7 +20,7 @@ use tonic::codegen::http::{Method, Request, Response, Version};
 use super::{body, failure, header, response};
 use crate::counted;
 use crate::limits::{HTTP2_HEADERS_BYTES_MAX, RELAY_MS};
-use crate::status::for_http;
+use crate::status::for_http_write;
 
 const PREFIX: &str = "/v1/webhooks/";
 
@@ -53,7 +53,7 @@ async fn serve(context: &RequestContext, head: &Parts, body: &mut Body) -> Resul
         Err(refusal) => (Sender::Unverified, Err(partition_error(&refusal))),
     };
     context.report_delivery(client, endpoint, sender, stored.as_ref().err());
-    let (partition, offset) = stored.map_err(for_http)?;
+    let (partition, offset) = stored.map_err(for_http_write)?;
     Ok(Body::new(format!("{}\n", json!({"records": [{"partition": partition, "offset": offset}]}))))
 }
 

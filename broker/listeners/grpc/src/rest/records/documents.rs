@@ -1,18 +1,21 @@
 //! Splits a request's body into JSON documents, and finds their keys. A document keeps its bytes.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
-use serde::Deserializer as _;
-use serde::de::{Error as _, SeqAccess, Visitor};
+use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
-use crate::limits::HTTP_RECORDS_MAX;
+use crate::limits::{HTTP_EXPANDED_BYTES_MAX, HTTP_RECORD_BYTES};
 use crate::rest::browsers::Content;
 
-/// A document, the elements of an array, or the lines that are not blank.
-pub(super) fn split(body: &[u8], content: Content) -> Result<Vec<&RawValue>, String> {
+/// More documents exceed the limit of bytes, however short they are.
+const DOCUMENTS_MAX: usize = HTTP_EXPANDED_BYTES_MAX / HTTP_RECORD_BYTES;
+
+/// The positions of a document, of the elements of an array, or of the lines that are not blank.
+pub(super) fn split(body: &[u8], content: Content) -> Result<Vec<Range<u32>>, String> {
     let text =
         str::from_utf8(body).map_err(|error| format!("it is not UTF-8 at byte {}", error.valid_up_to()))?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -20,33 +23,52 @@ pub(super) fn split(body: &[u8], content: Content) -> Result<Vec<&RawValue>, Str
         return Err("it is empty: send a JSON document, an array or JSON Lines".to_owned());
     }
     if content == Content::JsonLines {
-        let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim_ascii().is_empty());
-        let parse = |(count, (number, line)): (usize, (u64, _))| match count < HTTP_RECORDS_MAX {
-            true => serde_json::from_str(line).map_err(|error| format!("line {number} is not JSON: {error}")),
-            false => Err(too_many()),
-        };
-        return lines.enumerate().map(parse).collect();
+        return split_lines(body, text);
     }
     let mut parser = serde_json::Deserializer::from_str(text);
     let documents = match text.trim_ascii_start().starts_with('[') {
-        true => parser.deserialize_seq(Elements),
-        false => serde::Deserialize::deserialize(&mut parser).map(|document| vec![document]),
+        true => parser.deserialize_seq(Elements { body }),
+        false => Deserialize::deserialize(&mut parser).map(|document| vec![range_of(document, body)]),
     };
     let documents = documents
-        .map_err(|error| if error.is_data() { too_many() } else { format!("it is not JSON: {error}") })?;
+        .map_err(|error| if error.is_data() { too_large() } else { format!("it is not JSON: {error}") })?;
     let advice = |error| format!("{error}; for JSON Lines, send Content-Type: application/x-ndjson");
     parser.end().map(|()| documents).map_err(advice)
 }
 
-fn too_many() -> String {
-    format!("it has more than {HTTP_RECORDS_MAX} records: send several requests")
+fn split_lines(body: &[u8], text: &str) -> Result<Vec<Range<u32>>, String> {
+    let mut documents = Vec::new();
+    for (number, line) in (1_u64..).zip(text.lines()).filter(|(_, line)| !line.trim_ascii().is_empty()) {
+        if documents.len() == DOCUMENTS_MAX {
+            return Err(too_large());
+        }
+        let document =
+            serde_json::from_str(line).map_err(|error| format!("line {number} is not JSON: {error}"))?;
+        documents.push(range_of(document, body));
+    }
+    Ok(documents)
+}
+
+/// `document` is a slice of `body`.
+fn range_of(document: &RawValue, body: &[u8]) -> Range<u32> {
+    let start = document.get().as_ptr().addr() - body.as_ptr().addr();
+    start as u32..(start + document.get().len()) as u32
+}
+
+pub(super) fn too_large() -> String {
+    format!(
+        "its records take more than {HTTP_EXPANDED_BYTES_MAX} bytes, counting the key, the headers and \
+         {HTTP_RECORD_BYTES} bytes for each: send several requests"
+    )
 }
 
 /// Stops at the limit, because a body can have millions of elements.
-struct Elements;
+struct Elements<'a> {
+    body: &'a [u8],
+}
 
-impl<'a> Visitor<'a> for Elements {
-    type Value = Vec<&'a RawValue>;
+impl<'a> Visitor<'a> for Elements<'a> {
+    type Value = Vec<Range<u32>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an array")
@@ -55,36 +77,62 @@ impl<'a> Visitor<'a> for Elements {
     fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<Self::Value, A::Error> {
         let mut documents = Vec::new();
         while let Some(document) = elements.next_element()? {
-            if documents.len() == HTTP_RECORDS_MAX {
+            if documents.len() == DOCUMENTS_MAX {
                 return Err(A::Error::custom("too many elements"));
             }
-            documents.push(document);
+            documents.push(range_of(document, self.body));
         }
         Ok(documents)
     }
 }
 
 /// The JSON of a field. A name with dots is a path through objects, unless a member has that very name.
-pub(super) fn field<'a>(mut document: &'a RawValue, mut path: &str) -> Option<&'a RawValue> {
+pub(super) fn field<'a>(mut document: &'a str, mut path: &str) -> Option<&'a str> {
     // Each level is parsed again, so the depth is limited.
     for _ in 0..8 {
-        let mut members: BTreeMap<Cow<'_, str>, &RawValue> = serde_json::from_str(document.get()).ok()?;
-        if let Some(value) = members.remove(path) {
-            return Some(value).filter(|value| value.get() != "null");
+        let (first, rest) = path.split_once('.').unwrap_or((path, ""));
+        let mut parser = serde_json::Deserializer::from_str(document);
+        let [exact, parent] = parser.deserialize_map(Members([path, first])).ok()?;
+        if exact.is_some() {
+            return exact.filter(|value| *value != "null");
         }
-        let (name, rest) = path.split_once('.')?;
-        (document, path) = (members.remove(name)?, rest);
+        (document, path) = (parent?, rest);
     }
     None
 }
 
+/// Finds the last member with each of these names, and keeps no others.
+struct Members<'n>([&'n str; 2]);
+
+impl<'a> Visitor<'a> for Members<'_> {
+    type Value = [Option<&'a str>; 2];
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut members: A) -> Result<Self::Value, A::Error> {
+        let mut found = [None; 2];
+        while let Some((name, value)) = members.next_entry::<&'a RawValue, &'a RawValue>()? {
+            let name = text(name.get()).map_err(A::Error::custom)?;
+            for (wanted, found) in self.0.iter().zip(&mut found) {
+                if name == *wanted {
+                    *found = Some(value.get());
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
 /// A string without its quotes, or else the JSON itself.
-pub(super) fn text(value: &RawValue) -> Result<Vec<u8>, String> {
-    match value.get().starts_with('"') {
-        true => serde_json::from_str::<String>(value.get())
-            .map(String::into_bytes)
-            .map_err(|error| error.to_string()),
-        false => Ok(value.get().into()),
+pub(super) fn text(json: &str) -> Result<Cow<'_, str>, String> {
+    match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(content) if content.contains('\\') => {
+            serde_json::from_str(json).map(Cow::Owned).map_err(|error| error.to_string())
+        }
+        Some(content) => Ok(content.into()),
+        None => Ok(json.into()),
     }
 }
 
@@ -95,7 +143,8 @@ mod tests {
     use super::*;
 
     fn texts(body: &str, content: Content) -> Result<Vec<&str>, String> {
-        Ok(split(body.as_bytes(), content)?.into_iter().map(RawValue::get).collect())
+        let ranges = split(body.as_bytes(), content)?;
+        Ok(ranges.into_iter().map(|range| &body[range.start as usize..range.end as usize]).collect())
     }
 
     #[test]
@@ -115,14 +164,9 @@ mod tests {
     #[test]
     fn an_error_says_where_and_what_to_do() {
         let array = |count| format!("[{}]", vec!["0"; count].join(","));
-        assert_eq!(texts(&array(HTTP_RECORDS_MAX), Content::Json).unwrap().len(), HTTP_RECORDS_MAX);
-        assert_eq!(
-            texts(&"0\n".repeat(HTTP_RECORDS_MAX), Content::JsonLines).unwrap().len(),
-            HTTP_RECORDS_MAX
-        );
         for (body, content, words) in [
-            (array(HTTP_RECORDS_MAX + 1), Content::Json, "more than 1000"),
-            ("0\n".repeat(HTTP_RECORDS_MAX + 1), Content::JsonLines, "more than 1000"),
+            (array(DOCUMENTS_MAX + 1), Content::Json, "several requests"),
+            ("0\n".repeat(DOCUMENTS_MAX + 1), Content::JsonLines, "several requests"),
             ("{}\n{}".to_owned(), Content::Json, "x-ndjson"),
             ("{}\n\n{".to_owned(), Content::JsonLines, "line 3"),
             ("[1, 2".to_owned(), Content::Json, "not JSON"),
@@ -134,9 +178,8 @@ mod tests {
 
     #[test]
     fn a_key_is_found_by_its_name_or_its_path() {
-        let document =
-            serde_json::from_str(r#"{"id": 1.50, "a": {"b": "x\ny"}, "a.c": true, "none": null}"#).unwrap();
-        let key = |path| field(document, path).map(|value| String::from_utf8(text(value).unwrap()).unwrap());
+        let document = r#"{"id": 0, "\u0069d": 1.50, "a": {"b": "x\ny"}, "a.c": true, "none": null}"#;
+        let key = |path| field(document, path).map(|value| text(value).unwrap().into_owned());
         assert_eq!(["id", "a.b", "a.c"].map(|path| key(path).unwrap()), ["1.50", "x\ny", "true"]);
         assert_eq!(["none", "b", "id.x"].map(key), [None, None, None]);
     }
@@ -144,8 +187,8 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_gives_valid_documents_or_an_error(body in r#"[\[\]{}",:1a\\ \n]{0,24}"#, is_lines: bool) {
-            for document in split(body.as_bytes(), if is_lines { Content::JsonLines } else { Content::Json }).unwrap_or_default() {
-                prop_assert!(serde_json::from_str::<serde::de::IgnoredAny>(document.get()).is_ok());
+            for document in texts(&body, if is_lines { Content::JsonLines } else { Content::Json }).unwrap_or_default() {
+                prop_assert!(serde_json::from_str::<serde::de::IgnoredAny>(document).is_ok());
                 field(document, "a.a").map(text);
             }
         }

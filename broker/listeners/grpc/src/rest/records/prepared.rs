@@ -1,0 +1,183 @@
+//! Finds the keys and the values of a request's records, and charges their memory before any batch is built.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use caudal_broker_api::budget::RequestSlot;
+use caudal_broker_api::errors::{Refusal, invalid, shown};
+use caudal_broker_api::schemas::{SubjectWriter, TopicWriters};
+use caudal_schema::{Invalid, Layout};
+
+use super::documents;
+use super::headers::{CONTENT_TYPE, Header};
+use super::request::{Format, Key, Request};
+use crate::limits::{HTTP_EXPANDED_BYTES_MAX, HTTP_RECORD_BYTES, HTTP_STEP_BYTES};
+
+/// The lengths of a header's name and value in a batch.
+const HEADER_OVERHEAD_BYTES: usize = 6;
+
+/// The records of a request. What they share is stored once, and no record has an allocation of its own.
+pub(super) struct Prepared {
+    values: Slices,
+    keys: Keys,
+    headers: Vec<Header>,
+}
+
+/// Byte strings in one buffer.
+#[derive(Default)]
+struct Slices {
+    buffer: Vec<u8>,
+    ranges: Vec<Range<u32>>,
+}
+
+enum Keys {
+    Shared(Option<Vec<u8>>),
+    PerRecord(Slices),
+}
+
+impl Slices {
+    fn get(&self, position: usize) -> &[u8] {
+        let Range { start, end } = self.ranges[position];
+        &self.buffer[start as usize..end as usize]
+    }
+
+    fn push(&mut self, bytes: &[u8]) {
+        let start = self.buffer.len() as u32;
+        self.buffer.extend_from_slice(bytes);
+        self.ranges.push(start..self.buffer.len() as u32);
+    }
+}
+
+pub(super) fn invalid_record(position: usize, why: impl Into<String>) -> Refusal {
+    invalid(&format!("records[{position}]"), why)
+}
+
+impl Prepared {
+    /// # Errors
+    /// A record is invalid, the records are too large, or their memory is not available now.
+    pub(super) fn new(
+        request: Request,
+        body: Vec<u8>,
+        writers: &TopicWriters,
+        slot: Option<Arc<RequestSlot>>,
+    ) -> Result<Prepared, Refusal> {
+        let Request { format, key, mut headers, .. } = request;
+        let ranges = match format {
+            Format::Documents(content) => {
+                documents::split(&body, content).map_err(|why| invalid("body", why))?
+            }
+            Format::EventData | Format::Raw => Vec::from_iter(Some(0..body.len() as u32)),
+        };
+        let documents = Slices { buffer: body, ranges };
+        if writers.value.as_ref().is_some_and(|it| it.writer.layout != Layout::Json) {
+            // The media type is that of the request, and no longer that of the value.
+            headers.retain(|(name, _)| name != CONTENT_TYPE);
+        }
+        let shared_key = match (&key, &writers.key) {
+            (Key::Shared(key), None) => Some(key.clone().into_bytes()),
+            (Key::Shared(key), Some(subject)) => {
+                Some(encode_key(subject, key).map_err(|why| invalid_record(0, why))?)
+            }
+            (Key::None | Key::Field(_), _) => None,
+        };
+
+        let mut repeated_bytes = HTTP_RECORD_BYTES + shared_key.as_ref().map_or(0, Vec::len);
+        for (name, value) in &headers {
+            repeated_bytes += HEADER_OVERHEAD_BYTES + name.len() + value.len();
+        }
+        let copied_bytes = if writers.value.is_none() { documents.buffer.len() } else { 0 };
+        let mut memory = Memory { slot, bytes: 0, charged: 0 };
+        memory.add(documents.ranges.len() * repeated_bytes + copied_bytes)?;
+
+        let keys = match &key {
+            Key::Field(name) => Keys::PerRecord(convert(&documents, &mut memory, |json, out| {
+                find_key(json, name, writers, out)
+            })?),
+            Key::None | Key::Shared(_) => Keys::Shared(shared_key),
+        };
+        let values = match &writers.value {
+            Some(subject) => convert(&documents, &mut memory, |json, out| {
+                *out = subject.writer.encode(json).map_err(|why| mismatch("value", subject, &why))?;
+                Ok(())
+            })?,
+            None => documents,
+        };
+        Ok(Prepared { values, keys, headers })
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.values.ranges.len()
+    }
+
+    pub(super) fn key(&self, position: usize) -> Option<&[u8]> {
+        match &self.keys {
+            Keys::Shared(key) => key.as_deref(),
+            Keys::PerRecord(keys) => Some(keys.get(position)),
+        }
+    }
+
+    pub(super) fn value(&self, position: usize) -> &[u8] {
+        self.values.get(position)
+    }
+
+    pub(super) fn headers(&self) -> impl Iterator<Item = (&str, Option<&[u8]>)> + Clone {
+        self.headers.iter().map(|(name, value)| (name.as_str(), Some(value.as_slice())))
+    }
+}
+
+/// What a request needs in addition to its body.
+struct Memory {
+    slot: Option<Arc<RequestSlot>>,
+    bytes: usize,
+    charged: usize,
+}
+
+impl Memory {
+    fn add(&mut self, bytes: usize) -> Result<(), Refusal> {
+        self.bytes += bytes;
+        if self.bytes > HTTP_EXPANDED_BYTES_MAX {
+            return Err(invalid("body", documents::too_large()));
+        }
+        if let Some(slot) = self.slot.as_ref().filter(|_| self.bytes > self.charged + HTTP_STEP_BYTES) {
+            slot.expands(self.bytes)?;
+            self.charged = self.bytes;
+        }
+        Ok(())
+    }
+}
+
+/// Derives a key or a value from each document. A schema's defaults can make it far larger than the document.
+fn convert(
+    documents: &Slices,
+    memory: &mut Memory,
+    derive: impl Fn(&[u8], &mut Vec<u8>) -> Result<(), String>,
+) -> Result<Slices, Refusal> {
+    let mut all = Slices::default();
+    let mut derived = Vec::new();
+    for position in 0..documents.ranges.len() {
+        derived.clear();
+        derive(documents.get(position), &mut derived).map_err(|why| invalid_record(position, why))?;
+        // It is in memory twice: here, and in its batch.
+        memory.add(2 * derived.len())?;
+        all.push(&derived);
+    }
+    Ok(all)
+}
+
+fn find_key(document: &[u8], name: &str, writers: &TopicWriters, key: &mut Vec<u8>) -> Result<(), String> {
+    let field = str::from_utf8(document).ok().and_then(|document| documents::field(document, name));
+    let field = field.ok_or_else(|| format!("its key_field {:?} is missing or null", shown(name)))?;
+    match &writers.key {
+        Some(subject) => *key = encode_key(subject, field)?,
+        None => key.extend_from_slice(documents::text(field)?.as_bytes()),
+    }
+    Ok(())
+}
+
+fn encode_key(subject: &SubjectWriter, json: &str) -> Result<Vec<u8>, String> {
+    subject.writer.encode_key(json.as_bytes()).map_err(|why| mismatch("key", subject, &why))
+}
+
+fn mismatch(part: &str, subject: &SubjectWriter, why: &Invalid) -> String {
+    format!("the {part} does not match {}@{}: {why}", subject.subject, subject.version)
+}

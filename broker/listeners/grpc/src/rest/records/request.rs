@@ -1,0 +1,82 @@
+//! What the query and the headers of a POST request say about its records.
+
+use caudal_broker_api::errors::{Refusal, invalid};
+use tonic::codegen::http::HeaderMap;
+use tonic::codegen::http::request::Parts;
+
+use super::Query;
+use super::headers::{self, CONTENT_TYPE, Header};
+use crate::rest::browsers::{Content, has_media_type};
+
+const EVENT: &str = "application/cloudevents+json";
+const EVENT_BATCH: &str = "application/cloudevents-batch+json";
+
+/// How a body becomes records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    /// A record for each JSON document.
+    Documents(Content),
+    /// One record, which must be JSON only if the topic has a schema: the data of a CloudEvent in binary mode.
+    EventData,
+    /// One record, byte for byte, whatever schema the topic has.
+    Raw,
+}
+
+pub(super) enum Key {
+    None,
+    /// The key of all records.
+    Shared(String),
+    /// The name or the path of a field in each record.
+    Field(String),
+}
+
+pub(super) struct Request {
+    pub(super) topic: String,
+    pub(super) format: Format,
+    pub(super) key: Key,
+    pub(super) partition: Option<i32>,
+    /// The headers of each record.
+    pub(super) headers: Vec<Header>,
+}
+
+impl Request {
+    pub(super) fn parse(topic: &str, head: &Parts) -> Result<Request, Refusal> {
+        let known = ["key", "key_field", "partition", "headers", "raw"];
+        let query = Query::parse(head.uri.query().unwrap_or_default(), &known)?;
+        let key = match (query.text("key"), query.text("key_field")) {
+            (None, None) => Key::None,
+            (Some(key), None) => Key::Shared(key.to_owned()),
+            (None, Some(field)) => Key::Field(field.to_owned()),
+            (Some(_), Some(_)) => return Err(invalid("query", "key and key_field exclude each other")),
+        };
+        let format = format(&query, &head.headers)?;
+        let listed = query.text("headers").unwrap_or_default();
+        let headers = headers::select(&head.headers, listed, content_type(format, &head.headers))?;
+        Ok(Request { topic: topic.to_owned(), format, key, partition: query.number("partition")?, headers })
+    }
+}
+
+fn format(query: &Query, headers: &HeaderMap) -> Result<Format, Refusal> {
+    match query.text("raw") {
+        Some("" | "true" | "1") => return Ok(Format::Raw),
+        None | Some("false" | "0") => {}
+        Some(_) => return Err(invalid("raw", "expected no value, true or false")),
+    }
+    if headers.contains_key("ce-specversion") && !has_media_type(headers, EVENT_BATCH) {
+        return Ok(Format::EventData);
+    }
+    Content::of(headers).map(Format::Documents).ok_or_else(|| {
+        let why = "expected application/json, or application/x-ndjson for JSON Lines; \
+                   to store any other body as one record, add the parameter raw";
+        invalid("Content-Type", why)
+    })
+}
+
+/// The media type of each record, if consumers need it. CloudEvents' Kafka binding tells its modes apart by it.
+fn content_type(format: Format, headers: &HeaderMap) -> Option<&[u8]> {
+    match format {
+        Format::Documents(_) if has_media_type(headers, EVENT_BATCH) => Some(EVENT.as_bytes()),
+        Format::Documents(_) if !has_media_type(headers, EVENT) => None,
+        _ => headers.get(CONTENT_TYPE).map(|value| value.as_bytes()),
+    }
+}
