@@ -201,9 +201,8 @@ impl SignedDelivery {
     async fn write(self, patience: Duration) -> Result<Result<(i32, i64), PartitionError>, Refusal> {
         let SignedDelivery { context, endpoint, event, body } = self;
         let slot = context.slot().expect("invariant: a delivery that has begun has a slot");
-        // The body and the record that is built from it.
-        slot.holds(0)?;
-        slot.serves(2 * body.len())?;
+        // The body is copied into a batch.
+        slot.expands(body.len())?;
         if let Some(delay) = context.security.charge(&context.caller, Quota::Requests, 1) {
             sleep(delay).await;
         }
