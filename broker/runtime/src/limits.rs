@@ -278,7 +278,11 @@ pub const DIRECT_SYNCS_MAX: usize = 64;
 pub const DIRECT_SYNCS_MIN: usize = 2;
 
 /// What a smaller direct sync counts as. It takes two or three of a volume's operations, whose number is limited too.
-pub const DIRECT_SYNC_BYTES_MIN: u64 = 128 * 1024;
+pub const DIRECT_SYNC_BYTES_MIN: u64 = 32 * 1024;
+
+/// What the direct sync of a tiny write counts as. Those are of new, grown or sealed segments. They come in hundreds, and would use
+/// up the volume's operations.
+pub const TINY_DIRECT_SYNC_BYTES: u64 = 256 * 1024;
 
 /// The bytes that direct syncs may have at the disk. The minimum is what a volume of 125 MB/s writes in 8 ms.
 pub const WRITE_WINDOW_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(16 << 20);

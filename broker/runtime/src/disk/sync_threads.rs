@@ -10,7 +10,10 @@ use caudal_broker_log::Fatal;
 use parking_lot::{Condvar, Mutex};
 
 use super::{Context, DiskEvent};
-use crate::limits::{DIRECT_SYNC_BYTES_MIN, DIRECT_SYNCS_MAX, DIRECT_SYNCS_MIN, WRITE_WINDOW_BYTES};
+use crate::limits::{
+    DIRECT_SYNC_BYTES_MIN, DIRECT_SYNCS_MAX, DIRECT_SYNCS_MIN, JOURNAL_TINY_WRITE_BYTES,
+    TINY_DIRECT_SYNC_BYTES, WRITE_WINDOW_BYTES,
+};
 use crate::shard::{DirectSync, SyncPriority};
 
 pub(super) struct SyncThreads {
@@ -32,7 +35,8 @@ struct State {
 
 /// What a sync counts as in the window.
 fn weight(sync: &DirectSync) -> u64 {
-    sync.bytes().max(DIRECT_SYNC_BYTES_MIN)
+    let bytes = sync.bytes();
+    if bytes <= JOURNAL_TINY_WRITE_BYTES { TINY_DIRECT_SYNC_BYTES } else { bytes.max(DIRECT_SYNC_BYTES_MIN) }
 }
 
 impl State {
