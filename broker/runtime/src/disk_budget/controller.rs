@@ -45,6 +45,10 @@ const NOISY_RISE_PERCENT: u64 = 100;
 /// After this many seconds without a cut, the limit is probably far away, and the rise doubles every second.
 const SLOW_RISE_SECONDS: u64 = 5;
 
+/// The rate rises this many times more slowly for the scrub alone. It runs for hours and nobody waits for it, whereas each rise
+/// ends with slow syncs.
+const SCRUB_SLOWDOWN: u64 = 10;
+
 /// A rate that has delayed nothing for this long is dropped.
 const UNUSED_RATE_US: u64 = 2_000_000;
 
@@ -301,7 +305,7 @@ impl Controller {
     fn raise(&mut self, now_us: u64, window: &Window) {
         match self.limit.rate {
             Some(rate) if window.met_rate => {
-                self.limit.rate = Some(self.higher_rate(rate, now_us, now_us - window.start_us));
+                self.limit.rate = Some(self.higher_rate(rate, now_us, window));
                 self.met_rate_at_us = now_us;
             }
             Some(_) if now_us - self.met_rate_at_us >= UNUSED_RATE_US => {
@@ -315,8 +319,10 @@ impl Controller {
         }
     }
 
-    fn higher_rate(&self, rate: u64, now_us: u64, length_us: u64) -> u64 {
-        let calm_seconds = (now_us - self.cut_at_us) / 1_000_000;
+    fn higher_rate(&self, rate: u64, now_us: u64, window: &Window) -> u64 {
+        let slowdown = if window.delayed_work { 1 } else { SCRUB_SLOWDOWN };
+        let length_us = (now_us - window.start_us) / slowdown;
+        let calm_seconds = (now_us - self.cut_at_us) / slowdown / 1_000_000;
         let doublings = calm_seconds.saturating_sub(SLOW_RISE_SECONDS - 1).min(10);
         let percent = (RISE_PERCENT << doublings) + NOISY_RISE_PERCENT * self.noise_percent / 50;
         let step = self.peak_rate * percent / 100 * length_us.min(1_000_000) / 1_000_000;

@@ -344,6 +344,22 @@ fn a_throttled_scrub_is_no_saturation() {
 }
 
 #[test]
+fn the_scrub_seldom_tests_the_limit_again() {
+    let cuts_in_a_minute = |class| {
+        let mut world = World::new(GP3, Producers::at(80 * MB));
+        world.run(10, &[class]);
+        let mut rates = Vec::new();
+        for _ in 0..60 {
+            assert!(world.run(1, &[class]).rate(class) >= 15 * MB, "{class:?} starves");
+            rates.push(world.schedule.controller.rate(world.now_us));
+        }
+        rates.windows(2).filter(|pair| pair[1] < pair[0]).count()
+    };
+    let cuts = [Class::Scrub, Class::Replay].map(cuts_in_a_minute);
+    assert!(3 * cuts[0] < cuts[1], "{cuts:?}");
+}
+
+#[test]
 fn work_whose_caller_has_given_up_is_dropped() {
     let mut schedule = Schedule::default();
     let (waiter, caller) = mpsc::channel(1);
