@@ -23,6 +23,7 @@ mod recovery;
 mod redrive;
 mod remote;
 mod remote_storage;
+mod replication;
 mod rules;
 pub(crate) mod schemas;
 mod security;
@@ -59,6 +60,7 @@ pub use remote::{
     RemoteVerification,
 };
 pub use remote_storage::PartitionStorage;
+pub use replication::{ReplicaMove, Replication, ReplicationProgress};
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, SaslPlaintext, ToleratedClient};
 pub use topic_builder::TopicBuilder;

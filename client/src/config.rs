@@ -163,6 +163,30 @@ pub(crate) const QUEUE_COORDINATOR_CHECK: Duration = Duration::from_secs(5);
 pub(crate) const QUEUE_STALL_CHECK: Duration = Duration::from_secs(15);
 /// The size of one fetch while dead letters are listed.
 pub(crate) const DEAD_LETTERS_FETCH_BYTES: u32 = 1024 * 1024;
+
+/// The moves that raise a replication factor share this many slots. Small partitions move together, because the change of their
+/// voters takes longer than the copy.
+pub(crate) const REPLICATION_SLOTS: u64 = 64;
+/// A move takes one slot for this many bytes of its partition.
+pub(crate) const REPLICATION_SLOT_BYTES: u64 = 16 * 1024 * 1024;
+/// The most slots of one move. Few large partitions share the bandwidth, so that each is protected early.
+pub(crate) const REPLICATION_SLOTS_PER_MOVE: u64 = 16;
+/// The rate of such a move. It only keeps the move from pinning its partition; `cluster.move_bytes_per_second` is the real limit.
+pub(crate) const REPLICATION_RATE: u64 = 1 << 40;
+/// The shortest pause between two polls of these moves.
+pub(crate) const REPLICATION_PAUSE: Duration = Duration::from_millis(200);
+/// In a large cluster, the pause is this many times the duration of a poll.
+pub(crate) const REPLICATION_PAUSE_PER_POLL: u32 = 4;
+/// How long errors are retried, and how long a broker may take to learn of a move.
+pub(crate) const REPLICATION_PATIENCE: Duration = Duration::from_secs(60);
+/// How long a plan waits for a broker that it needs. A busy broker can count as down for a moment.
+pub(crate) const REPLICATION_DOWN_GRACE: Duration = Duration::from_secs(5);
+/// New replicas leave this percentage of a disk free, as the controller's repairs do.
+pub(crate) const REPLICATION_RESERVE_PERCENT: u64 = 5;
+/// The upper limit of that reserve.
+pub(crate) const REPLICATION_RESERVE_BYTES: u64 = 10 << 30;
+/// A smaller partition counts as this size in a broker's load: it costs memory and files, and may grow.
+pub(crate) const REPLICATION_WEIGHT_MIN: u64 = 1024 * 1024;
 /// The size of one request of a schema import, which the broker appends as one batch.
 pub(crate) const SCHEMA_IMPORT_BYTES: usize = 512 * 1024;
 /// More schema ids than a registry is likely to assign between an export and its loss.

@@ -77,7 +77,8 @@ pub use admin::{
 };
 pub use admin::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,
-    NodeDetails, NodeMoveRate, PartitionPlacement, PinScope, Removal,
+    NodeDetails, NodeMoveRate, PartitionPlacement, PinScope, Removal, ReplicaMove, Replication,
+    ReplicationProgress,
 };
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};

@@ -1,0 +1,60 @@
+//! Collects what a plan for further replicas needs: the brokers with their disks, and the partitions with their sizes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::plan::{Stage, is_selected, stage};
+use crate::admin::{Admin, NodeDetails, PartitionPlacement};
+use crate::config::{REPLICATION_RESERVE_BYTES, REPLICATION_RESERVE_PERCENT};
+use crate::error::{Error, ErrorKind};
+
+/// The state of a cluster.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub(super) nodes: Vec<NodeDetails>,
+    /// The partitions of all topics except internal ones.
+    pub(super) placements: Vec<PartitionPlacement>,
+    /// The size of each partition on each broker that is up. Empty if no partition needs to move.
+    pub(super) sizes: BTreeMap<(String, i32), BTreeMap<i32, u64>>,
+    /// The disk space that new replicas may use, on the brokers that have reported their disks.
+    pub(super) free_bytes: BTreeMap<i32, u64>,
+}
+
+pub(super) async fn collect(
+    admin: &Admin,
+    topics: Option<&BTreeSet<String>>,
+    replicas: usize,
+) -> Result<Survey, Error> {
+    // This call also proves the permission to describe the cluster. Without it, the list of partitions would omit topics.
+    let disks = match admin.balancer_status().await {
+        Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
+        status => status?.nodes,
+    };
+    let mut survey = Survey {
+        nodes: admin.node_details().await?,
+        placements: admin.partition_placements(None, false).await?,
+        ..Survey::default()
+    };
+    for disk in disks {
+        if let (Some(capacity), Some(used)) = (disk.disk_bytes, disk.disk_used_bytes) {
+            let reserve = (capacity / 100 * REPLICATION_RESERVE_PERCENT).min(REPLICATION_RESERVE_BYTES);
+            survey.free_bytes.insert(disk.node_id, capacity.saturating_sub(used).saturating_sub(reserve));
+        }
+    }
+    let needs_sizes = survey.placements.iter().any(|placement| {
+        is_selected(topics, placement) && matches!(stage(placement, replicas), Stage::Lacking | Stage::Moving)
+    });
+    if !needs_sizes {
+        return Ok(survey);
+    }
+    // Each broker knows only the sizes of its own replicas.
+    for node in survey.nodes.iter().map(|node| &node.state).filter(|node| node.up && node.replicas > 0) {
+        let usage = admin.partition_usage(Some(&node.address)).await;
+        let usage = usage
+            .map_err(|error| error.about(format_args!("cannot get the sizes on node {}", node.node_id)))?;
+        for replica in usage.into_iter().filter(|replica| replica.bytes > 0) {
+            let sizes = survey.sizes.entry((replica.state.topic, replica.state.partition)).or_default();
+            sizes.insert(node.node_id, replica.bytes);
+        }
+    }
+    Ok(survey)
+}
