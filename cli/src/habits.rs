@@ -27,7 +27,8 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
     (&["-p"], &["topic alter"], ADD_PARTITIONS),
     (&["--partitions"], &["topic"], ADD_PARTITIONS),
     (&["--replication-factor"], &["topic create", "bench produce"], "use --replicas N"),
-    (&["--replication-factor"], &["topic"], "to change a partition's replicas, use caudal cluster move"),
+    (&["--replication-factor", "--replicas", "-r"], &["topic alter"], REPLICATE),
+    (&["--replication-factor"], &["topic"], REPLICATE),
     (&["--retention"], &["topic alter"], "use --set retention.ms=7d"),
     (&["--retention"], &["topic create"], "use -c retention.ms=7d"),
     (&["--set", "--add-config"], &["topic create"], "use -c KEY=VALUE"),
@@ -57,6 +58,8 @@ const CREDENTIALS: &str = "authenticate with --profile NAME, or with CAUDAL_USER
 const INPUT: &str = "records are read from standard input: echo hello | caudal produce TOPIC";
 const PASSWORD: &str = "passwords are not accepted as arguments: set one with --password-stdin, and authenticate with \
                         --profile or CAUDAL_PASSWORD";
+const REPLICATE: &str =
+    "use caudal topic replicate TOPIC -r N to add replicas, or caudal cluster move to remove some";
 const TOPIC: &str = "pass the topic without a flag: {command} TOPIC";
 
 /// Commands that other tools have at the top level, and what to use instead.

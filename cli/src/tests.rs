@@ -204,7 +204,7 @@ fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
         ("caudal topic --create --topic y", "use caudal topic create TOPIC"),
         ("caudal topic create t --set a=b", "use -c KEY=VALUE"),
         ("caudal topic alter t --retention 7d", "--set retention.ms=7d"),
-        ("caudal topic alter t --replication-factor 3", "caudal cluster move"),
+        ("caudal topic alter t --replication-factor 3", "caudal topic replicate"),
         ("caudal consume t --partitions 3", "use --partition P"),
         ("caudal consume t --property print.key=true", "%k:%v"),
         ("caudal group --list", "the subcommand list"),

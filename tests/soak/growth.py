@@ -26,15 +26,9 @@ def steps(site, topics):
     yield f"restart {first.node} with seeds"
     if not any(under_replicated(cluster, topics)):
         raise Broken("the check of replicas does not notice partitions that have only one")
-    nodes = [str(broker.node) for broker in cluster.brokers]
-    for topic in topics:
-        for partition in range(len(mixed_load.placements(cluster, topic))):
-            nodes.append(nodes.pop(0))
-            cluster.must("cluster", "move", f"{topic}:{partition}", "--to", ",".join(nodes), "--yes")
+    cluster.must("topic", "replicate", "--all", "--yes")
     cluster.wait_until("every partition has three replicas", lambda: not any(under_replicated(cluster, topics)), 1)
     cluster.wait_until_well()
-    # A move pins its partition, and the balancer would leave later brokers empty.
-    cluster.must("cluster", "unpin", "--all")
-    yield "reassign every partition to three brokers"
+    yield "replicate every topic"
     yield f"add {site.add_broker().node}"
     cluster.wait_until_well()

@@ -1,4 +1,4 @@
-//! `caudal topic`: create, list, describe, alter, add-partitions, trim, delete.
+//! `caudal topic`: create, list, describe, alter, add-partitions, replicate, trim, delete.
 
 mod add_partitions;
 mod alter;
@@ -7,6 +7,7 @@ mod delete;
 mod describe;
 mod list;
 mod queues;
+mod replicate;
 mod storage;
 mod trim;
 
@@ -14,6 +15,7 @@ use clap::Subcommand;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::signals::resumable;
 
 const EXAMPLES: &str = "Examples:
   caudal topic create flights -p 12 -c retention.ms=30d
@@ -38,6 +40,7 @@ enum Verb {
     Describe(describe::Args),
     Alter(alter::Args),
     AddPartitions(add_partitions::Args),
+    Replicate(replicate::Args),
     Trim(trim::Args),
     #[command(aliases = ["rm", "remove"])]
     Delete(delete::Args),
@@ -51,6 +54,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Describe(args) => describe::run(context, args).await,
         Verb::Alter(args) => alter::run(context, args).await,
         Verb::AddPartitions(args) => add_partitions::run(context, args).await,
+        Verb::Replicate(args) => resumable(context, replicate::run(context, args)).await,
         Verb::Trim(args) => trim::run(context, args).await,
         Verb::Delete(args) => delete::run(context, args).await,
     }

@@ -43,7 +43,7 @@ pub(crate) struct Args {
     /// Show the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Cancel the moves that a rebalance has left in progress
+    /// Cancel the moves that a rebalance or `topic replicate` has left in progress
     #[arg(long, conflicts_with_all = ["rate", "dry_run", "keep_pinned"])]
     cancel: bool,
     /// Do not ask for confirmation
