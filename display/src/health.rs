@@ -7,6 +7,15 @@ use serde::Serialize;
 
 use crate::counted::counted;
 
+/// The kind of the notes of [`single_replicas`].
+const SINGLE_REPLICA: &str = "single-replica";
+
+/// The internal topics, whose replicas the controller adds by itself.
+const MANAGED_TOPICS: [&str; 3] = ["__control", "__groups", "__schemas"];
+
+/// A line names this many of the subjects that have the same problem.
+const SUBJECTS_NAMED_MAX: usize = 3;
+
 /// A problem of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Problem {
@@ -24,6 +33,11 @@ impl Problem {
     /// Whether it does no harm yet. A script that waits for a healthy cluster need not wait for such a problem.
     pub fn is_warning(&self) -> bool {
         self.warning || matches!(&*self.kind, "disk-nearly-full" | "control-rebuilt" | "oidc-keys")
+    }
+
+    /// Whether it may be intended, and is therefore listed apart from the warnings.
+    pub fn is_note(&self) -> bool {
+        self.kind == SINGLE_REPLICA
     }
 }
 
@@ -82,6 +96,35 @@ pub fn of_cluster(
     problems.extend(of_brokers(nodes, |node| outage(node, partitions, &down)));
     problems.extend(partitions.iter().flat_map(|state| of_partition(state, &down)));
     problems
+}
+
+/// One note for each topic that has a partition with a single replica, if the cluster has enough brokers for three. That may be
+/// intended, so it is neither a problem nor a warning.
+pub fn single_replicas(nodes: &[v1::NodeDescription], partitions: &[v1::PartitionState]) -> Vec<Problem> {
+    let staying = nodes.iter().filter(|node| !node.removing && node.replaced_by.is_none());
+    if staying.count() < 3 {
+        return Vec::new();
+    }
+    let mut topics = BTreeSet::new();
+    for state in partitions.iter().filter(|state| !MANAGED_TOPICS.contains(&state.topic.as_str())) {
+        // During a move, the list has both the old and the new replicas.
+        let replicas = if state.moving_to.is_empty() { state.replicas.len() } else { state.moving_to.len() };
+        if replicas == 1 {
+            topics.insert(&state.topic);
+        }
+    }
+    let text = "with one replica, records are unavailable while their broker is down, and are lost with its disk: to add \
+                replicas, run `caudal topic replicate`";
+    topics.into_iter().map(|topic| warning(SINGLE_REPLICA, topic.clone(), text)).collect()
+}
+
+/// The subjects of problems that share a line: `a, b, c and 2 more`.
+pub fn subjects(problems: &[&Problem]) -> String {
+    let named: Vec<&str> = problems.iter().take(SUBJECTS_NAMED_MAX).map(|it| &*it.subject).collect();
+    match problems.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
 }
 
 /// The brokers that are down, by node id.

@@ -52,6 +52,7 @@ mod rebuild;
 mod recover;
 mod registry;
 mod remote;
+mod replicate;
 mod rot;
 mod secured;
 mod serve;

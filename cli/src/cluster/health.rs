@@ -21,9 +21,6 @@ const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 /// The first format level that `caudal cluster upgrade` can activate.
 const UPGRADE_LEVEL: u32 = 4;
 
-/// The table names this many of the partitions that have the same problem.
-const PARTITIONS_NAMED_MAX: usize = 3;
-
 const EXAMPLES: &str = "Examples:
   caudal cluster health
   caudal cluster health --output json
@@ -39,6 +36,7 @@ struct Document {
     healthy: bool,
     problems: Vec<Problem>,
     warnings: Vec<Problem>,
+    notes: Vec<Problem>,
 }
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
@@ -51,6 +49,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         (cluster, partitions, problems) = look(&admin).await?;
         keep_lasting(&before, &mut problems);
     }
+    let notes: Vec<Problem> = problems.extract_if(.., |problem| problem.is_note()).collect();
     let (mut warnings, problems) = without_harm(problems);
     if cluster.nodes.iter().all(|node| node.up) {
         warnings.extend(admin.format_level().await?.and_then(inactive_level));
@@ -62,8 +61,11 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     for Problem { kind, subject, text, .. } in warnings.iter().filter(|_| !context.json) {
         context.note(&format!("warning: {kind}: {subject}: {text}"));
     }
+    for [kind, subjects, text] in rows(&notes).iter().filter(|_| !context.json) {
+        context.note(&format!("note: {kind}: {subjects}: {text}"));
+    }
     if context.json {
-        context.print_json(&Document { healthy: count == 0, problems, warnings })?;
+        context.print_json(&Document { healthy: count == 0, problems, warnings, notes })?;
     } else if count == 0 {
         let mut table = Table::facts();
         // Without the brokers' own topics, as in `cluster info`.
@@ -88,7 +90,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
 fn rows(problems: &[Problem]) -> Vec<[String; 3]> {
     let (mut groups, mut positions) = (Vec::<Vec<&Problem>>::new(), BTreeMap::new());
     for problem in problems {
-        let is_shared = matches!(&*problem.kind, "no-leader" | "behind" | "moving");
+        let is_shared = problem.is_note() || matches!(&*problem.kind, "no-leader" | "behind" | "moving");
         let key = (&problem.kind, &problem.text, (!is_shared).then_some(groups.len()));
         let position = *positions.entry(key).or_insert(groups.len());
         match groups.get_mut(position) {
@@ -96,14 +98,7 @@ fn rows(problems: &[Problem]) -> Vec<[String; 3]> {
             None => groups.push(vec![problem]),
         }
     }
-    let row = |group: Vec<&Problem>| {
-        let named: Vec<&str> = group.iter().take(PARTITIONS_NAMED_MAX).map(|it| &*it.subject).collect();
-        let subjects = match group.len() - named.len() {
-            0 => named.join(", "),
-            more => format!("{} and {more} more", named.join(", ")),
-        };
-        [group[0].kind.clone(), subjects, group[0].text.clone()]
-    };
+    let row = |group: Vec<&Problem>| [group[0].kind.clone(), health::subjects(&group), group[0].text.clone()];
     groups.into_iter().map(row).collect()
 }
 
@@ -196,7 +191,7 @@ fn if_supported<T>(reported: Result<Vec<T>, caudal_client::Error>) -> Result<Vec
     }
 }
 
-/// The problems that show in the state of the brokers and partitions. `successors` has the brokers that were replaced.
+/// The problems and notes that show in the state of the brokers and partitions. `successors` has the brokers that were replaced.
 fn problems(
     cluster: &ClusterState,
     successors: &BTreeMap<i32, i32>,
@@ -232,7 +227,11 @@ fn problems(
         closed: state.closed.clone(),
         ..Default::default()
     });
-    health::of_cluster(cluster.control_leader, &nodes.collect::<Vec<_>>(), &partitions.collect::<Vec<_>>())
+    let nodes: Vec<_> = nodes.collect();
+    let partitions: Vec<_> = partitions.collect();
+    let mut found = health::of_cluster(cluster.control_leader, &nodes, &partitions);
+    found.extend(health::single_replicas(&nodes, &partitions));
+    found
 }
 
 #[cfg(test)]
@@ -334,8 +333,9 @@ mod tests {
         let partitions: Vec<_> = vec![replicated; 7].into_iter().chain(sole).collect();
 
         let found = problems(&nodes, &BTreeMap::new(), &partitions);
-        assert_eq!(found.len(), 6, "JSON names every unavailable partition");
-        let [down, unavailable] = &rows(&found)[..] else { panic!("{found:?}") };
+        assert_eq!(found.len(), 7, "JSON names every unavailable partition");
+        let [down, unavailable, note] = &rows(&found)[..] else { panic!("{found:?}") };
+        assert_eq!(note[..2], ["single-replica", "t"]);
         assert_eq!(down[2], "h:7172 is not responding: 7 partitions under-replicated, 5 unavailable");
         assert_eq!(unavailable[..2], ["no-leader", "t:0, t:1, t:2 and 2 more"]);
         assert!(unavailable[2].ends_with("start node 1"), "{unavailable:?}");
@@ -359,7 +359,16 @@ mod tests {
         let states = [partition(&[true, false, false]), leaderless, moving, closed];
         assert_eq!(
             kinds(&gone, &states),
-            ["no-leader", "node-down", "node-draining", "behind", "no-leader", "moving", "closed"]
+            [
+                "no-leader",
+                "node-down",
+                "node-draining",
+                "behind",
+                "no-leader",
+                "moving",
+                "closed",
+                "single-replica"
+            ]
         );
     }
 }

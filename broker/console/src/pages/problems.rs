@@ -23,6 +23,7 @@ pub(super) async fn find(
     let all = v1::ListPartitionsRequest { topic: String::new(), internal: true };
     let partitions = call.topics(Operation::Describe).list_partitions(all)?.partitions;
     let mut problems = health::of_cluster(cluster.control_leader, &cluster.nodes, &partitions);
+    problems.extend(health::single_replicas(&cluster.nodes, &partitions));
     health::add_reported(&mut problems, reported.problems);
     // The balancer's own section shows its progress.
     problems.extend(health::reported_warnings(
@@ -37,7 +38,19 @@ fn tone(problem: &Problem) -> Tone {
     if is_mild || problem.is_warning() { Tone::Warning } else { Tone::Bad }
 }
 
-pub(super) fn section(mut problems: Vec<Problem>) -> Markup {
+pub(super) fn section(found: Vec<Problem>) -> Markup {
+    let (notes, problems): (Vec<_>, Vec<_>) = found.into_iter().partition(Problem::is_note);
+    html! {
+        (verdict(problems))
+        @for same in notes.chunk_by(|one, other| one.kind == other.kind) {
+            @let subjects = health::subjects(&Vec::from_iter(same));
+            (notice(Tone::Neutral, html! { b { (visible(&subjects)) ":" } " " (prose(&same[0].text)) }))
+        }
+    }
+}
+
+/// Lists the problems and warnings, or says that the cluster is healthy.
+fn verdict(mut problems: Vec<Problem>) -> Markup {
     if problems.is_empty() {
         return notice(
             Tone::Good,
@@ -77,4 +90,11 @@ fn serious_problems_come_first_and_thousands_of_one_kind_are_folded() {
     let html = section(problems).into_string();
     assert!(html.find("node-down").unwrap() < html.find("behind").unwrap());
     assert!(html.contains("And 9,999 more") && html.len() < 10_000, "{}", html.len());
+}
+
+#[test]
+fn a_cluster_that_has_only_notes_is_healthy() {
+    let note = |at| health::warning("single-replica", format!("t{at}"), "x");
+    let html = section((0..1000).map(note).collect()).into_string();
+    assert!(html.contains("The cluster is healthy.") && html.contains("t0, t1, t2 and 997 more"), "{html}");
 }
