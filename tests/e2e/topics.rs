@@ -60,6 +60,15 @@ async fn configuration_that_cannot_be() {
     }
     let hint = stage.api.try_create("t", Some(1), &[("retention.msec", "1")]).await.error.unwrap();
     assert!(hint.message.contains("retention.ms"), "the nearest known key: {}", hint.message);
+    for (bytes, has_advice) in [("16777217", true), ("0", false)] {
+        let error = stage.api.try_create("t", Some(1), &[("max.message.bytes", bytes)]).await.error.unwrap();
+        assert_eq!(
+            error.message.contains("declare max.message.bytes=16777216"),
+            has_advice,
+            "{}",
+            error.message
+        );
+    }
     stage.api.create("t", 1, &[("cleanup.policy", "delete"), ("retention.ms", "1000")]).await;
 }
 

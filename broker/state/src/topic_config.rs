@@ -13,7 +13,7 @@ use caudal_proto::batch::Codec;
 
 use super::topic_defaults::TopicDefaults;
 use crate::level::{FIRST_LEVEL, LARGE_BATCHES_LEVEL};
-use crate::limits::{BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
+use crate::limits::{BATCH_BYTES_CEILING, BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 
 mod keys;
 #[cfg(test)]
@@ -148,7 +148,7 @@ pub fn removed_by_kafka(name: &str) -> Option<&'static str> {
 /// [`Refusal::InvalidConfigValue`], [`Refusal::UnsupportedConfig`].
 pub fn check(name: &str, value: &str) -> Result<String, Refusal> {
     let key = key(name)?;
-    let wrong = |why| invalid(name, value, format!("{why}{}", with_unit(name, value)));
+    let wrong = |why| invalid(name, value, format!("{why}{}", advice(name, value)));
     let (text, _) = key.accepts.parse(value.trim()).map_err(wrong)?;
     if let Effect::Only { why } = key.effect
         && text != key.default
@@ -272,6 +272,18 @@ pub(super) fn check_against_replicas(values: &Values, replicas: i32) -> Result<(
             "writes wait for a majority, which is {majority} with replication factor {replicas}; omit the setting, or use more replicas"
         ),
     })
+}
+
+/// What to set instead of a rejected value; empty if the valid values say it all.
+fn advice(name: &str, value: &str) -> String {
+    let is_above_ceiling = value.trim().parse::<u64>().is_ok_and(|bytes| bytes > BATCH_BYTES_CEILING as u64);
+    if name == keys::MAX_MESSAGE_BYTES && is_above_ceiling {
+        return format!(
+            "; batches are limited to 16 MiB, so declare {name}={BATCH_BYTES_CEILING}, and keep the producers' \
+             max.request.size (message.max.bytes in librdkafka) within it"
+        );
+    }
+    with_unit(name, value).to_owned()
 }
 
 /// A hint for a client that used a word or a unit where a number of milliseconds or bytes is needed.

@@ -87,7 +87,11 @@ impl Settings {
 
     fn fit_sizes(&mut self) {
         if self.number(MAX_MESSAGE_BYTES).is_some_and(|bytes| bytes > MESSAGE_BYTES_MAX) {
-            self.replace(MAX_MESSAGE_BYTES, MESSAGE_BYTES_MAX, "that is the maximum");
+            self.replace(
+                MAX_MESSAGE_BYTES,
+                MESSAGE_BYTES_MAX,
+                "that is the maximum, so declare it in your tools",
+            );
         }
         let message_bytes = self.number(MAX_MESSAGE_BYTES).unwrap_or(0).max(0);
         let smallest = SEGMENT_BYTES_MIN.max((message_bytes - 1024) * 8);
