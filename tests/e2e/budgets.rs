@@ -68,4 +68,10 @@ async fn an_unused_group_expires_after_the_configured_retention() {
     wait::until("the group expires", || {
         wait::that(broker.ok("group list"), |list| !list.contains("billing"))
     });
+    let log = wait::until("the expiry is logged", || wait::contains(broker.log(), "have expired"));
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains("have expired")).collect();
+    assert_eq!(lines.len(), 1, "{log}");
+    for part in ["group=billing", "offsets=1", "unused for 1.0s", "offset_retention"] {
+        assert!(lines[0].contains(part), "{log}");
+    }
 }

@@ -28,6 +28,7 @@ use crate::consensus::Replica;
 use crate::limits::{FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
 
 mod admission;
+mod expiry;
 #[cfg(test)]
 mod instance_tests;
 mod participant;
@@ -81,6 +82,8 @@ pub(super) struct Coordinator {
     queues: queues::QueueWork,
     /// Messages about transactions to be sent.
     messages: Vec<peer::Transaction>,
+    /// Expiries of offsets to be logged.
+    expiries: Vec<Output>,
 }
 
 /// Whether this broker coordinates.
@@ -119,6 +122,7 @@ impl Coordinator {
             joining: participant::JoiningOffsets::default(),
             queues: queues::QueueWork::default(),
             messages: Vec::new(),
+            expiries: Vec::new(),
         }
     }
 
@@ -322,9 +326,11 @@ impl Coordinator {
         context: &GroupsContext<'_>,
         tick: u64,
     ) -> Result<(), String> {
+        let candidates = self.expiry_candidates(entry, context);
         let Some(GroupsApplied { replies, changed, transactions, queues }) = self.groups.apply(entry)? else {
             return Ok(());
         };
+        self.report_expiries(candidates, context);
         self.timeouts.applied(&transactions, self.groups.transactions(), tick);
         let Leads::Yes(_) = self.leads else { return Ok(()) };
         transactions.into_iter().for_each(|event| self.transaction_event(event, tick));
@@ -462,6 +468,7 @@ impl Coordinator {
     /// Sends the answers and the messages.
     pub(super) fn flush(&mut self, shard: &mut ShardState) {
         shard.outputs.extend(self.take_answers());
+        shard.outputs.extend(self.expiries.drain(..));
         self.messages.drain(..).for_each(|message| shard.send_transaction(message));
     }
 

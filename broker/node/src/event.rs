@@ -12,6 +12,7 @@ use caudal_broker_state::{
     Catalog, GroupRequest, Producer, ProducerFrame, Request as ControlRequest, SuccessorReplica, TopicConfig,
 };
 use caudal_proto::batch::Header;
+use caudal_proto::name::GroupName;
 use caudal_proto::peer;
 
 use super::reply::{Published, Reply};
@@ -468,6 +469,8 @@ pub enum Output {
     Tier(PartitionId, Box<TierOutput>),
     /// The disk has stalled, or works again: to be logged.
     DiskStalled(bool),
+    /// An unused group has lost this many committed offsets: to be logged.
+    OffsetsExpired { group: GroupName, offsets: usize, retention_ms: i64 },
 }
 
 /// What the state machine wants done with a compacted log.

@@ -1,7 +1,7 @@
 //! Group commands on their way into the log. At most two entries are in progress; meanwhile further commands gather, and the
 //! next entry takes all of them. So many commits share one sync, without a timer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -33,6 +33,8 @@ pub(crate) struct CommandBatch {
     pub(super) questions: Vec<(GroupRequest, Ticket)>,
     /// The members that it removes if they are still silent.
     pub(super) ends: Vec<(GroupName, Arc<str>)>,
+    /// The groups that it removes if they are still unused.
+    unused_groups: BTreeSet<GroupName>,
     /// The instance ids with which members join.
     claims: Vec<(GroupName, Arc<str>)>,
 }
@@ -138,6 +140,9 @@ impl Rounds {
                     if let GroupCommand::Expire { group, member, .. } = &command {
                         round.ends.push((group.clone(), Arc::clone(member)));
                     }
+                    if let GroupCommand::Forget { group, .. } = &command {
+                        round.unused_groups.insert(group.clone());
+                    }
                     self.claims.remove(command.claimed_instance());
                     round.claims.extend(owned(command.claimed_instance()));
                     commands.push(command);
@@ -163,6 +168,12 @@ impl Rounds {
     /// The last entry that is proposed but not applied.
     pub(super) fn last_proposed(&self) -> Index {
         self.proposed.back().map(|(index, ..)| *index).unwrap_or_default()
+    }
+
+    /// The groups that this entry removes if they are still unused. It is empty unless this leader proposed the entry.
+    pub(super) fn unused_groups(&self, entry: &Entry) -> impl Iterator<Item = &GroupName> {
+        let own = self.proposed.iter().find(|(index, term, _)| (*index, *term) == (entry.index, entry.term));
+        own.into_iter().flat_map(|(.., round)| &round.unused_groups)
     }
 
     /// Called when an entry is applied. Returns its round, and the rounds that another leader's entries have replaced.

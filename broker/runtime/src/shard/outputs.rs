@@ -5,6 +5,8 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use caudal_broker_log::{Entry, Fatal, Job, MetaChange, MetaField, PartitionMeta, Voters};
 use caudal_broker_node::{Effect, LogEvent, Now, Output};
+use caudal_display::duration::show_duration;
+use caudal_proto::name::GroupName;
 
 use super::opening::ReplicaToOpen;
 use super::reading::{LogRead, Work};
@@ -75,6 +77,9 @@ impl Shard {
                 self.job(Owner::Snapshot(partition), Job::Snapshot { partition, index, term, data });
             }
             Output::DiskStalled(is_stalled) => log_stall(is_stalled),
+            Output::OffsetsExpired { group, offsets, retention_ms } => {
+                log_expiry(&group, offsets, retention_ms)
+            }
         }
         Ok(())
     }
@@ -212,6 +217,15 @@ impl Shard {
         self.gathering.jobs.push(job);
         self.owners.push(owner);
     }
+}
+
+fn log_expiry(group: &GroupName, offsets: usize, retention_ms: i64) {
+    tracing::info!(
+        %group,
+        offsets,
+        "the offsets of a group have expired, because it was unused for {}: raise offset_retention to keep them longer",
+        show_duration(retention_ms)
+    );
 }
 
 fn log_stall(is_stalled: bool) {
