@@ -346,6 +346,7 @@ fn about(
     About {
         topic_defaults: config.topic.clone(),
         budgets: config.budgets,
+        kafka_settings: kafka::client_settings(config),
         registry: config.registry,
         cluster: home.cluster_id.to_string(),
         address: address.to_owned(),

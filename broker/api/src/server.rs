@@ -70,6 +70,8 @@ pub struct About {
     pub data_dir: PathBuf,
     pub topic_defaults: TopicDefaults,
     pub budgets: Budgets,
+    /// The settings and limits that Kafka's clients notice, by Kafka's names.
+    pub kafka_settings: BTreeMap<String, String>,
     pub registry: RegistrySettings,
     /// The identity and TLS settings of this broker, and the addresses of the others.
     pub directory: Arc<Directory>,
@@ -201,6 +203,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
     let about = About {
         topic_defaults: TopicDefaults::default(),
         budgets: Budgets::default(),
+        kafka_settings: BTreeMap::new(),
         registry: RegistrySettings::default(),
         cluster: String::new(),
         address: String::new(),

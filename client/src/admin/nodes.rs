@@ -94,6 +94,17 @@ impl Admin {
             .node_ids)
     }
 
+    /// The settings and limits that Kafka's clients notice, with the names and units of Kafka's broker settings. They are
+    /// those of the broker at `address`, or else of any broker. Requires `describe-configs` on the cluster.
+    ///
+    /// # Errors
+    /// `Unsupported` before release 0.6.0; `Denied`, or the call failed.
+    pub async fn kafka_settings(&self, address: Option<&str>) -> Result<BTreeMap<String, String>, Error> {
+        let request = wire::DescribeKafkaSettingsRequest {};
+        let response = self.call_broker(address, methods::DESCRIBE_KAFKA_SETTINGS, request).await?;
+        Ok(response.settings.into_iter().collect())
+    }
+
     /// The release of each broker that responds, by node id. Requires the permission to describe the cluster.
     ///
     /// # Errors

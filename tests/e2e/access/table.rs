@@ -194,6 +194,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
         call("ListOutdatedNodes", &[], ()),
+        call("DescribeKafkaSettings", &[on_cluster(DescribeConfigs)], ()),
         call("ThrottleMoves", &[on_cluster(AlterConfigs)], ()),
         call("ListRemoteTopics", &[on_cluster(Describe)], ()),
         call("RecoverRemoteTopic", &[on_cluster(Alter)], ()),

@@ -20,6 +20,7 @@ mod throttles;
 use caudal_broker_base::ids::PartitionId;
 pub use caudal_broker_base::ids::{NodeId, ReplicaId};
 pub use caudal_broker_state::Member;
+use caudal_proto::v1;
 
 pub use self::describe::{LocalReplica, Quorum};
 use crate::RequestContext;
@@ -29,6 +30,12 @@ impl RequestContext {
     /// All brokers, including those that are down.
     pub fn brokers(&self) -> Vec<Member> {
         self.views.catalog().members().cloned().collect()
+    }
+
+    pub fn describe_kafka_settings(&self) -> v1::DescribeKafkaSettingsResponse {
+        v1::DescribeKafkaSettingsResponse {
+            settings: self.about.kafka_settings.clone().into_iter().collect(),
+        }
     }
 
     /// How many brokers can hold replicas of a new topic.

@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 use std::task::{Context, Poll};
 
 use caudal_broker_api::access::Needs::{self, Access, Cluster, Group, Login, Nothing, Producer, Topic};
-use caudal_broker_api::access::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
+use caudal_broker_api::access::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
 use caudal_broker_api::errors::Failed;
 use caudal_proto::methods::*;
 use tonic::body::Body;
@@ -90,6 +92,9 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(EXPORT_CREDENTIALS, Access(Alter), async |api, _| api.export_credentials().await),
         // The cluster.
         unary(DESCRIBE_CLUSTER, Login, async |api, _| ok(api.describe_cluster())),
+        unary(DESCRIBE_KAFKA_SETTINGS, Cluster(DescribeConfigs), async |api, _| {
+            ok(api.describe_kafka_settings())
+        }),
         unary(LIST_OUTDATED_NODES, Login, async |api, _| api.list_outdated_nodes().await),
         unary(LIST_PROBLEMS, Cluster(Describe), async |api, it| api.list_problems(it.own).await),
         // The broker also leaves out the groups and brokers that the caller may not describe.

@@ -52,6 +52,7 @@ use caudal_broker_api::topics::TopicDefaults;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+pub use crate::admin::broker_configs::client_settings;
 use crate::affinity::Destinations;
 use crate::groups::{Beginnings, Generations, Holdings};
 use crate::redirect::Redirect;
@@ -79,7 +80,23 @@ struct Settings {
     /// The defaults of new topics.
     topics: TopicDefaults,
     offset_retention_ms: i64,
+    transactional_id_retention_ms: i64,
     initial_rebalance_delay_ms: u64,
+}
+
+impl Settings {
+    fn new(config: &Config) -> Settings {
+        Settings {
+            new_topics: NewTopics {
+                create: config.kafka_auto_create_topics,
+                partitions: config.kafka_partitions,
+            },
+            topics: config.topic.clone(),
+            offset_retention_ms: config.budgets.offset_retention_ms,
+            transactional_id_retention_ms: config.budgets.transactional_ids.retention_ms,
+            initial_rebalance_delay_ms: config.kafka_initial_rebalance_delay_ms,
+        }
+    }
 }
 
 /// What happens when a client names a topic that does not exist.
@@ -127,14 +144,7 @@ impl KafkaListener {
             );
             endpoints.clear();
         }
-        let new_topics =
-            NewTopics { create: config.kafka_auto_create_topics, partitions: config.kafka_partitions };
-        let settings = Arc::new(Settings {
-            new_topics,
-            topics: config.topic.clone(),
-            offset_retention_ms: config.budgets.offset_retention_ms,
-            initial_rebalance_delay_ms: config.kafka_initial_rebalance_delay_ms,
-        });
+        let settings = Arc::new(Settings::new(config));
         KafkaListener {
             endpoints,
             settings,

@@ -11,7 +11,7 @@ pub(super) const NEVER_FORWARDED: &str = "
     DescribeCluster ListPartitions ListTopics GetTopicAnnotations ListImports Import FetchStream ProduceStream
     FindCoordinator ConsumerSession ConsumerGroupHeartbeat CommitOffsets FetchOffsets CoordinateQueue
     FindTransactionCoordinator InitTransactions ProduceInTransaction CommitOffsetsInTransaction EndTransaction
-    FetchStableOffsets CoordinateSchemas";
+    FetchStableOffsets CoordinateSchemas DescribeKafkaSettings";
 
 const READ: &str = "read";
 pub(super) const WRITTEN: &str = "written";

@@ -4,7 +4,7 @@
 //! logs go to that broker: clients connect to it.
 
 pub(super) mod acls;
-mod broker_configs;
+pub(super) mod broker_configs;
 pub(super) mod cluster;
 pub(super) mod configs;
 pub(super) mod elections;
