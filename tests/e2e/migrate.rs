@@ -2,6 +2,7 @@
 
 mod acls;
 mod bad_input;
+mod broker_settings;
 mod cutover;
 
 use caudal_client::NewRecord;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_transfer::migrate::{DryRun, Error, TopicReport};
+use caudal_transfer::migrate::{DryRun, Error, SettingDifference, TopicReport};
 use serde::Serialize;
 
 use crate::context::{Context, print};
@@ -19,6 +19,7 @@ struct Document<'a> {
     queues: &'a [String],
     schemas: usize,
     warnings: &'a [String],
+    broker_settings: &'a [SettingDifference],
 }
 
 #[derive(Serialize)]
@@ -56,6 +57,7 @@ pub(super) fn show(context: &Context, plan: DryRun) -> Result<(), Failure> {
         queues: &plan.queues,
         schemas: plan.schemas,
         warnings: &plan.warnings,
+        broker_settings: &plan.broker_settings,
     };
     if context.json {
         context.print_json(&document)?;

@@ -5,7 +5,9 @@ use std::time::Duration;
 use caudal_display::counted::counted;
 use caudal_display::duration::show_duration;
 use caudal_display::time::show_time;
-use caudal_transfer::migrate::{Cutover, FAILOVER_SKIP, Failover, FinishedTopic, Problem};
+use caudal_transfer::migrate::{
+    Cutover, FAILOVER_SKIP, Failover, FinishedTopic, Problem, SettingDifference, SettingsComparison,
+};
 use serde::Serialize;
 
 use super::Source;
@@ -53,6 +55,8 @@ struct Document<'a> {
     groups: &'a [String],
     queues: &'a [String],
     problems: &'a [Problem],
+    warnings: Vec<String>,
+    broker_settings: &'a [SettingDifference],
 }
 
 #[derive(Serialize)]
@@ -86,14 +90,24 @@ async fn fail_over(context: &Context, args: &Args) -> Result<(Cutover, Vec<Probl
     Ok((cutover, problems))
 }
 
+/// Names the differences of broker settings first, so that the operator can still interrupt the cutover.
+async fn cut_over(context: &Context, args: Args) -> Result<(Cutover, SettingsComparison), Failure> {
+    let migration = args.source.connect(context, None, None).await?;
+    let settings = migration.compare_settings().await;
+    for warning in settings.warnings() {
+        tell(&format!("warning: {warning}"));
+    }
+    Ok((migration.finish(args.wait, args.quiet_period).await?, settings))
+}
+
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let (cutover, problems) = if args.force {
-        fail_over(context, &args).await?
+    let Args { force, skip_offsets, .. } = args;
+    let (cutover, problems, settings) = if force {
+        let (cutover, problems) = fail_over(context, &args).await?;
+        (cutover, problems, SettingsComparison::default())
     } else {
-        (
-            args.source.connect(context, None, None).await?.finish(args.wait, args.quiet_period).await?,
-            Vec::new(),
-        )
+        let (cutover, settings) = cut_over(context, args).await?;
+        (cutover, Vec::new(), settings)
     };
     if let Some(topic) = &cutover.registry_waits_for {
         tell(&format!(
@@ -117,11 +131,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             copied_until_ms: topic.complete_ms,
         });
         return context.print_json(&Document {
-            forced: args.force,
+            forced: force,
             topics: topics.collect(),
             groups: &cutover.groups,
             queues: &cutover.queues,
             problems: &problems,
+            warnings: settings.warnings(),
+            broker_settings: &settings.differences,
         });
     }
     let mut table = Table::new(&["topic", "partitions", "state"]).right(&[1]);
@@ -133,8 +149,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if !cutover.queues.is_empty() {
         context.note(&format!("activated {}", counted(cutover.queues.len() as u64, "queue")));
     }
-    let result = if args.force {
-        format!("each partition skipped {}", counted(args.skip_offsets.into(), "offset"))
+    let result = if force {
+        format!("each partition skipped {}", counted(skip_offsets.into(), "offset"))
     } else {
         format!(
             "the offsets of all partitions and of {} match the source",

@@ -34,5 +34,5 @@ pub use properties::PropertiesError;
 pub use registry::{Registry, RegistryError};
 pub use routes::Partition;
 pub use security::Security;
-pub use topics::{Cluster, Config, Topic};
+pub use topics::{Cluster, Config, HIDDEN, Topic};
 pub use uuid::Uuid;

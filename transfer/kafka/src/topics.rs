@@ -22,6 +22,9 @@ const TOPIC_SOURCE: i8 = 1;
 /// `config_source` of a value that is not set anywhere.
 const DEFAULT_SOURCE: i8 = 5;
 
+/// The value of a broker setting that is set, but that the source does not reveal.
+pub const HIDDEN: &str = "(hidden)";
+
 /// The source cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
@@ -97,7 +100,7 @@ impl Client {
         Ok(all)
     }
 
-    /// Reads the settings of one broker. Kafka hides secrets and the settings of plugins, whose value is then `(hidden)`.
+    /// Reads the settings of one broker. Kafka hides secrets and the settings of plugins, whose value is then [`HIDDEN`].
     ///
     /// # Errors
     /// The broker does not respond, or the user may not describe the cluster's configuration.
@@ -114,7 +117,7 @@ impl Client {
         let mut response = self.call(address, &request).await?;
         for config in response.results.iter_mut().flat_map(|result| &mut result.configs) {
             if config.config_source != DEFAULT_SOURCE {
-                config.value.get_or_insert_with(|| "(hidden)".into());
+                config.value.get_or_insert_with(|| HIDDEN.into());
             }
         }
         configs(&format!("broker {id}"), response.results.first())

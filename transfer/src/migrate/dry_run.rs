@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_client::{CreateOptions, IMPORT_SOURCE, NewTopic};
+use caudal_transfer_kafka::Group;
 
 use super::copies::SourceOffsets;
 use super::groups::capped;
@@ -11,7 +12,7 @@ use super::limits::{COMPARISONS, FETCH_WAIT};
 use super::plan::{Status, TopicPlan, target_topics};
 use super::settings::Settings;
 use super::users::UserCopy;
-use super::{Error, Migration, queues};
+use super::{Error, Migration, SettingDifference, queues};
 use crate::tasks::concurrently;
 
 /// What would be copied.
@@ -29,8 +30,10 @@ pub struct DryRun {
     pub schemas: usize,
     /// Why other queues cannot be copied.
     pub queue_errors: Vec<Error>,
-    /// What can stop the source's clients from working with Caudal.
+    /// What can stop the source's clients from working with Caudal. It has a line for each of `broker_settings`.
     pub warnings: Vec<String>,
+    /// The differences between the broker settings of both clusters that clients would notice.
+    pub broker_settings: Vec<SettingDifference>,
 }
 
 /// What would happen to a topic.
@@ -96,7 +99,7 @@ impl Migration {
         let unlimited =
             |topic: &str, _| topics.get(topic).filter(|topic| topic.error.is_none()).map(|_| i64::MAX);
         let groups = self.source.groups_with_last_commits().await?;
-        let warnings = self.obstacles(&groups).await;
+        let (warnings, broker_settings) = self.check_clients(&groups).await;
         let groups = self.with_offsets(groups).into_iter().map(|group| {
             let commits = capped(&group, unlimited);
             let offsets = commits.as_ref().map_or(0, BTreeMap::len);
@@ -114,7 +117,17 @@ impl Migration {
             queues,
             queue_errors,
             warnings,
+            broker_settings,
         })
+    }
+
+    /// The warnings about the source's clients, and the differences of broker settings among them.
+    async fn check_clients(&self, groups: &[Group]) -> (Vec<String>, Vec<SettingDifference>) {
+        let source = self.source_settings().await;
+        let comparison = self.compare_with_target(&source).await;
+        let mut warnings = comparison.warnings();
+        warnings.extend(self.obstacles(&source.unwrap_or_default(), groups).await);
+        (warnings, comparison.differences)
     }
 
     /// Checks that the target accepts the topic, and that the source's oldest batches can be read.

@@ -70,6 +70,9 @@ pub(super) const SAVED_USER_BYTES: usize = 32 << 10;
 /// The shortest default quiet period. Timestamps do not reveal a slow producer that shares its topic with a fast one.
 pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
+/// How long a broker may take to report its settings. Their comparison is only advice, and must not hold up a cutover.
+pub(super) const SETTINGS_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// How often a cutover looks at the source while it waits.
 pub(super) const QUIET_POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -5,6 +5,7 @@
 //! `users`. `follow`, `once`, `dry_run`, `finish` and `failover` are the commands. Nothing is stored outside the target cluster.
 
 mod acls;
+mod broker_settings;
 mod checkpoint;
 mod consumers;
 mod copies;
@@ -46,6 +47,7 @@ use caudal_transfer_kafka::{self as kafka, Partition, Security};
 use tokio::sync::Semaphore;
 
 pub use acls::{AclPlan, Loss, SkippedAcl};
+pub use broker_settings::{SettingDifference, SettingsComparison};
 pub use dry_run::{DryRun, GroupReport, TopicReport};
 pub use error::{Activity, Error};
 pub use failover::Failover;

@@ -60,17 +60,8 @@ fn is_custom(class: &str) -> bool {
 
 impl Migration {
     /// One line for each problem, and for each check that the source does not permit.
-    pub(super) async fn obstacles(&self, groups: &[Group]) -> Vec<String> {
-        let mut found = match self.source.broker_configs().await {
-            Ok(configs) => of_settings(&configs),
-            Err(error) if error.is_denied() => {
-                vec![
-                    "the brokers' settings were not checked: grant the user DescribeConfigs on the cluster"
-                        .to_owned(),
-                ]
-            }
-            Err(error) => vec![format!("the brokers' settings were not checked: {error}")],
-        };
+    pub(super) async fn obstacles(&self, configs: &[Config], groups: &[Group]) -> Vec<String> {
+        let mut found = of_settings(configs);
         match self.source.accepts_removed_versions().await {
             Ok(accepts) => found.extend(accepts.then(|| REMOVED_VERSIONS.to_owned())),
             Err(error) => found.push(format!("the protocol versions were not checked: {error}")),

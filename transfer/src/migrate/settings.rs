@@ -35,7 +35,7 @@ const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
 /// Caudal's largest batch, and its smallest segment. Below format level 4, a segment must also hold eight batches, less 1 KiB each.
-const MESSAGE_BYTES_MAX: i64 = 16 << 20;
+pub(super) const MESSAGE_BYTES_MAX: i64 = 16 << 20;
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
 
 /// The settings of a copy.
@@ -121,7 +121,7 @@ impl Settings {
 }
 
 /// The value with the same meaning in Caudal. Kafka and Redpanda have more ways to say "no limit".
-fn equivalent(name: &str, value: &str) -> String {
+pub(super) fn equivalent(name: &str, value: &str) -> String {
     let is_negative = value.parse::<i64>().is_ok_and(|number| number < 0);
     match name {
         "retention.ms" | "retention.bytes" if is_negative => "-1".to_owned(),

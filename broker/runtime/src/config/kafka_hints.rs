@@ -17,6 +17,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("broker.rack", "node.rack"),
     ("replica.selector.class", "kafka.follower_fetching"),
     ("offsets.retention.minutes", "offset_retention"),
+    ("transactional.id.expiration.ms", "transactional_id_retention"),
     ("num.partitions", "kafka.partitions"),
     ("auto.create.topics.enable", "kafka.auto_create_topics"),
     ("group.initial.rebalance.delay.ms", "kafka.initial_rebalance_delay_ms"),
