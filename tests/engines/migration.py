@@ -2,6 +2,9 @@
 
 `orders` has a trimmed start and `accounts` is compacted. A Java program relays `orders` to `invoices` in transactions, of which it
 aborts some. `clicks` is trimmed and gains a partition during the migration.
+
+Kafka is not on its defaults. The test applies the settings that the dry run advises. Each client then continues unchanged, except
+one that declares too large a `max.message.bytes`, which the dry run has named.
 """
 
 import itertools
@@ -11,6 +14,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+from testbed import Broken
 from tests.engines.apache import Apache
 from tests.engines.checks import check, say, wait_until
 from tests.engines.load import Load
@@ -18,7 +22,29 @@ from tests.engines.mirror import updates
 from tests.engines.programs import output
 from tests.engines.topics import Topics
 
-RETENTION_MS = 30 * 86_400_000
+LARGE, LARGEST = 50 << 20, 16 << 20
+# Kafka's settings. Release 2.1 ignores the session timeout of the consumer protocol.
+CHANGED = {
+    "offsets.retention.minutes": 525_600,
+    "log.retention.ms": -1,
+    "log.roll.hours": 24,
+    "num.partitions": 4,
+    "message.max.bytes": LARGE,
+    "group.min.session.timeout.ms": 1000,
+    "group.consumer.session.timeout.ms": 60_000,
+}
+ADVISED = {
+    "offsets.retention.minutes": "offset_retention=365d",
+    "log.retention.ms": "topic.retention.ms=-1",
+    "log.roll.ms": "topic.segment.ms=86400000",
+    "num.partitions": "kafka.partitions=4",
+    "auto.create.topics.enable": "kafka.auto_create_topics=false",
+    "message.max.bytes": f"topic.max.message.bytes={LARGEST}",
+}
+ADVISED_BY_RELEASE = {
+    "kafka": {"group.consumer.session.timeout.ms": "kafka.consumer_session_timeout_ms=1m"},
+    "kafka2": {"log.message.timestamp.after.max.ms": f"topic.message.timestamp.after.max.ms={2**63 - 1}"},
+}
 COMPACTED = ["cleanup.policy=compact", "segment.bytes=1048576", "delete.retention.ms=3600000"]
 TOPICS = ("orders", "invoices", "accounts", "clicks")
 
@@ -56,6 +82,11 @@ class Clients:
         }
         return {self.programs.start(group, *command): topic for (group, topic), command in commands.items()}
 
+    def read_with_short_session(self):
+        """How many records a group receives that asks for one, with the session timeout of many test suites."""
+        options = ["-X", "session.timeout.ms=1000", "-X", "heartbeat.interval.ms=100", "-X", "auto.offset.reset=earliest"]
+        return len(output(*self.topics.kcat, *options, "-c", "1", "-G", "short-session", "orders").splitlines())
+
     def consumed(self, consumer):
         """What a group has received, on either cluster."""
         lines = (self.programs.directory / f"{consumer.name}.log").read_text().splitlines()
@@ -80,11 +111,48 @@ def prepare(old, orders, changes):
     old.administer("create", "invoices", 2, "message.timestamp.type=LogAppendTime")
     old.administer("create", "accounts", 1, *COMPACTED)
     old.administer("create", "clicks", 1)
+    old.administer("create", "large", 1, f"max.message.bytes={LARGE}")
     old.write("orders", orders, 3000, "-z", "snappy")
     old.administer("trim", "orders", 333)
     old.write("clicks", (f"page={number}" for number in range(1000)), 1000, "-z", "gzip")
+    check("Kafka accepts a session timeout of 1 s", old.read_with_short_session(), 1)
     old.write("accounts", changes, 50_000, "-X", "batch.num.messages=100")
     wait_until("Kafka has compacted accounts", lambda: len(old.topics.read("accounts")) < 50_000)
+
+
+def advised(document):
+    return {difference["name"]: difference["setting"] for difference in document["broker_settings"]}
+
+
+def follow_advice(brokers, source, jars):
+    """Restarts Caudal with the settings that the dry run names."""
+    plan = brokers.json("migrate", *source, "--dry-run")
+    check("the dry run names each changed setting, and no other", advised(plan), ADVISED | ADVISED_BY_RELEASE[jars])
+    changes = {topic["name"]: " ".join(topic["changes"]) for topic in plan["topics"]}
+    check("it says what to declare for large batches", f"max.message.bytes={LARGE} becomes {LARGEST}" in changes["large"])
+    brokers.stop()
+    for broker in brokers.brokers:
+        broker.settings.extend(advised(plan).values())
+    brokers.start()
+    brokers.wait_until_well()
+    remaining = advised(brokers.json("migrate", *source, "--dry-run"))
+    check("with its advice, only the limit of batches differs", list(remaining), ["message.max.bytes"])
+
+
+def check_other_clients(brokers, new):
+    """The clients that rely on Kafka's changed settings."""
+    check("a group with a session timeout of 1 s continues", new.read_with_short_session(), 1)
+    new.administer("create", "defaults", -1)
+    [topic] = brokers.json("topic", "describe", "defaults")["topics"]
+    actual = len(topic["partitions"]), brokers.config("defaults")["retention.ms"]
+    check("a new topic has four partitions and keeps its records, as on Kafka", actual, (4, "-1"))
+    error = ""
+    try:
+        new.administer("create", "larger", 1, f"max.message.bytes={LARGE}")
+    except Broken as failure:
+        error = str(failure)
+    check("the declaration that the dry run named is rejected with advice", f"declare max.message.bytes={LARGEST}" in error)
+    new.administer("create", "larger", 1, f"max.message.bytes={LARGEST}")
 
 
 def follow_under_load(brokers, programs, kafka, old, source):
@@ -117,7 +185,7 @@ def compare(brokers, old, new):
         check("and so are its log starts and ends", new.bounds(topic, partitions), old.bounds(topic, partitions))
     aborted = len(old.dump("invoices", "read_uncommitted")) - len(old.dump("invoices"))
     check(f"{aborted} aborted records were left behind", aborted > 0)
-    check("Kafka's default retention became a topic setting", brokers.config("orders")["retention.ms"], str(RETENTION_MS))
+    check("Kafka's default retention became a topic setting", brokers.config("orders")["retention.ms"], "-1")
     check("accounts is still compacted", brokers.config("accounts")["cleanup.policy"], "compact")
 
 
@@ -139,7 +207,7 @@ def continue_on_caudal(new, orders, protocol):
 
 def run(brokers, programs, jars):
     programs.compile("kafka", Path(__file__).with_name("MigratedClients.java"))
-    kafka = Apache(programs, jars, {"log.retention.ms": RETENTION_MS})
+    kafka = Apache(programs, jars, CHANGED)
     protocol = "consumer" if jars == "kafka" else "classic"
     old, new = Clients(programs, kafka.bootstrap), Clients(programs, brokers.bootstrap)
     source = ["--from", kafka.secured, "--source-config", str(kafka.client_properties)]
@@ -149,6 +217,7 @@ def run(brokers, programs, jars):
 
     plan = brokers.must("migrate", *source, "--dry-run").decode()
     check("the dry run lists the topics and creates none", all(name in plan for name in TOPICS) and not brokers.topics.names() & {*TOPICS})
+    follow_advice(brokers, source, jars)
     loads = [old.load("orders", orders, "-z", "lz4", "-H", "origin=shop"), old.load("accounts", changes)]
     migration = follow_under_load(brokers, programs, kafka, old, source)
 
@@ -164,9 +233,11 @@ def run(brokers, programs, jars):
     for load in loads:
         load.finish()
 
-    say(brokers.must("migrate", "finish", *source).decode().strip())
+    finished = brokers.json("migrate", "finish", *source)
+    check("finish names the remaining difference", list(advised(finished)), ["message.max.bytes"])
     check("the migration exits by itself", migration.wait(), 0)
     compare(brokers, old, new)
     check(f"accounts has the newest values of {len(accounts)} keys", new.topics.state("accounts"), accounts)
     kafka.program.stop(signal.SIGKILL)
     continue_on_caudal(new, orders, protocol)
+    check_other_clients(brokers, new)
