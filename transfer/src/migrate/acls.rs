@@ -12,7 +12,7 @@ use caudal_transfer_kafka::{self as kafka, Acl, Security};
 
 use self::convert::Omitted;
 use super::Error;
-use super::limits::ACLS_PER_REQUEST;
+use super::limits::{ACLS_PER_REQUEST, CLUSTER_ACLS, CLUSTER_USERS};
 use crate::access::{self, EVERY_USER};
 
 /// What copying the ACLs changes in the target.
@@ -30,6 +30,10 @@ pub struct AclPlan {
     pub skipped: Vec<SkippedAcl>,
     /// What the operator should review.
     pub warnings: Vec<String>,
+    /// How many users the target has before the change.
+    target_users: usize,
+    /// How many ACLs it has before the change.
+    target_acls: usize,
 }
 
 /// An ACL of the source that is not copied.
@@ -147,6 +151,8 @@ impl AclPlan {
                 plan.added.insert(rule);
             }
         }
+        plan.target_users = users.len();
+        plan.target_acls = present.len();
         plan.warnings = plan.review(users, present);
         plan
     }
@@ -203,12 +209,20 @@ impl AclPlan {
     }
 
     /// # Errors
-    /// A denial cannot be converted.
+    /// A denial cannot be converted, or the target would exceed its limit of users or ACLs.
     pub fn check(&self) -> Result<(), Error> {
-        match self.count(Loss::Denial) {
-            0 => Ok(()),
-            count => Err(Error::LostDenials { count }),
+        if let count @ 1.. = self.count(Loss::Denial) {
+            return Err(Error::LostDenials { count });
         }
+        let users = self.target_users + self.new_users.len();
+        if users > CLUSTER_USERS {
+            return Err(Error::TooManyUsers { count: users, limit: CLUSTER_USERS });
+        }
+        let acls = self.target_acls + self.added.len();
+        if acls > CLUSTER_ACLS {
+            return Err(Error::TooManyAcls { count: acls, limit: CLUSTER_ACLS });
+        }
+        Ok(())
     }
 
     /// Changes the target. Denials are stored before any subject or grant, so an interruption adds no permission that the source

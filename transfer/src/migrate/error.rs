@@ -102,6 +102,16 @@ pub enum Error {
          without them: on the source, replace them with denials of single users and addresses, or remove them"
     )]
     LostDenials { count: usize },
+    #[error(
+        "nothing was copied, because the target would have {count} users, and the limit is {limit}: delete unused users in \
+         Caudal, or remove the ACLs of unused principals on the source"
+    )]
+    TooManyUsers { count: usize, limit: usize },
+    #[error(
+        "nothing was copied, because the target would have {count} ACLs, and the limit is {limit}: remove unused ACLs, or \
+         replace those of many names with one for their prefix"
+    )]
+    TooManyAcls { count: usize, limit: usize },
     #[error("cannot copy {subject}: {cause}")]
     Access { subject: String, cause: caudal_client::Error },
     #[error(

@@ -59,6 +59,12 @@ pub(super) const USERS_INTERVAL: Duration = Duration::from_secs(10);
 /// The most ACLs that a broker accepts in one request.
 pub(super) const ACLS_PER_REQUEST: usize = 1000;
 
+/// The most users that a cluster accepts.
+pub(super) const CLUSTER_USERS: usize = 10_000;
+
+/// The most ACLs that a cluster accepts.
+pub(super) const CLUSTER_ACLS: usize = 50_000;
+
 /// The age at which a saved status is refreshed, and the topics per update. Each is a write to the control partition.
 pub(super) const STATUS_AGE_MS: i64 = 60_000;
 pub(super) const STATUS_REFRESHES: usize = 4;

@@ -94,6 +94,22 @@ fn principals_that_share_a_user_get_the_denials_of_both_and_the_grants_of_neithe
 }
 
 #[test]
+fn the_limits_count_what_the_target_has_and_what_is_new_to_it() {
+    let users: Vec<_> = (1..CLUSTER_USERS).map(|n| user(&format!("u{n}"), false, &[])).collect();
+    let acls = ["User:u1", "User:*", "User:last", "User:excess"].map(|it| allow(it, TOPIC, "t"));
+    let check = |acls: &[Acl]| AclPlan::new(acls, &users, &BTreeSet::new(), parse).check();
+    check(&acls[..3]).unwrap();
+    assert!(matches!(check(&acls), Err(Error::TooManyUsers { count: 10_001, .. })));
+
+    let rule = |n| Rule::allow("u1", Operation::All, Resource::Topic, format!("t{n}").as_str());
+    let present: BTreeSet<Rule> = (1..CLUSTER_ACLS).map(rule).collect();
+    let acls = ["t1", "last", "last", "excess"].map(|it| allow("User:u1", TOPIC, it));
+    let check = |acls: &[Acl]| AclPlan::new(acls, &users[..1], &present, parse).check();
+    check(&acls[..3]).unwrap();
+    assert!(matches!(check(&acls), Err(Error::TooManyAcls { count: 50_001, .. })));
+}
+
+#[test]
 fn only_the_spelling_of_java_names_a_certificate() {
     for subject in [r"CN=a b,O=Shop\, Inc", "1.2.840.113549.1.9.1=#160161,CN=a+UID=b"] {
         assert!(convert::is_java_subject(subject), "{subject}");
