@@ -356,6 +356,7 @@ fn about(
         unconfirmed_until_ms: Seedless::unconfirmed_until_ms(seedless),
         sasl_plaintext: secured::sasl_plaintext(config),
         user_rules: config.security.user_rules.clone(),
+        subject_format: config.security.subject_format,
     }
 }
 

@@ -116,7 +116,8 @@ async fn a_client_authority_proves_a_subject_and_never_a_role() {
     assert!(handshake(Port::Grpc, &Ca::generate(), Role::Operator).await.0.is_err());
     let (server, _client) = handshake(Port::Grpc, &authority, Role::Operator).await;
     let mut server = server.unwrap();
-    assert_eq!(server.proof(), Proof::Subject("CN=a\\,O=b,O=Shop".into()));
+    let in_java = Some(r"CN=a\,O\=b,O=Shop".into());
+    assert_eq!(server.proof(), Proof::Subject { subject: r"CN=a\,O=b,O=Shop".into(), in_java });
     set_file(folder.path(), "tls.client_authority", Ca::generate().pem());
     wait::done("the connection to end with its authority", server.read_u8()).await.unwrap_err();
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::config::UserRules;
+use caudal_broker_runtime::config::{SubjectFormat, UserRules};
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::lifecycle::Lifecycle;
 use caudal_broker_runtime::meters::{Meters, ShardMeter};
@@ -79,6 +79,8 @@ pub struct About {
     pub unconfirmed_until_ms: u64,
     pub sasl_plaintext: SaslPlaintext,
     pub user_rules: UserRules,
+    /// The spelling of a subject that those rules see.
+    pub subject_format: SubjectFormat,
 }
 
 /// The Kafka endpoints that accept a login without TLS.
@@ -110,7 +112,9 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let Parts { about, handle, views, readers, clock, life, meters, oidc, webhooks, connections } = parts;
     let tls = about.directory.tls();
     let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
-    let security = Arc::new(security.with_user_rules(about.user_rules.clone()).with_webhooks(webhooks));
+    let security = Arc::new(
+        security.with_user_rules(about.user_rules.clone(), about.subject_format).with_webhooks(webhooks),
+    );
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());
     let clients = Arc::new(Clients::new(views.sizing));
@@ -213,6 +217,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
         unconfirmed_until_ms: 0,
         sasl_plaintext: SaslPlaintext::default(),
         user_rules: UserRules::default(),
+        subject_format: SubjectFormat::default(),
     };
     let parts = Parts {
         about: Arc::new(about),

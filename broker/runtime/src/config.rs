@@ -16,6 +16,7 @@ mod console;
 mod error;
 mod file;
 mod host;
+mod java_pattern;
 mod kafka_hints;
 mod keys;
 mod memory;
@@ -41,7 +42,7 @@ pub use remote::{Remote, RemoteOptions};
 pub use security::{KeySource, Oidc, Security};
 pub use settings::{Setting, Source};
 pub use text::{not_toml, read_text};
-pub use user_rules::UserRules;
+pub use user_rules::{SubjectFormat, UserRules};
 pub use values::folder;
 pub use webhook::Webhook;
 

@@ -8,6 +8,7 @@
 
 mod files;
 mod generation;
+mod java_subject;
 mod renewal;
 mod stream;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use super::socket::Socket;
 use crate::limits::TLS_HANDSHAKES_AT_ONCE;
 pub use files::TlsError;
 use generation::Generation;
+pub use java_subject::java_subject;
 pub use renewal::Renewal;
 pub use stream::{Detached, Stream};
 
@@ -59,8 +61,13 @@ pub enum Proof {
     Operator,
     /// It has a certificate from the cluster key, for the user with this id.
     User(u64),
-    /// It has a certificate from `tls.client_authority`, with this subject in the form of RFC 4514.
-    Subject(Arc<str>),
+    /// It has a certificate from `tls.client_authority`.
+    Subject {
+        /// Its subject in the form of RFC 4514.
+        subject: Arc<str>,
+        /// The same subject as [`java_subject`] spells it.
+        in_java: Option<Arc<str>>,
+    },
 }
 
 /// The kinds of listeners.

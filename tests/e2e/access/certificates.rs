@@ -22,7 +22,7 @@ fn encrypted(pair: Pair) -> Pair {
 }
 
 /// The user that this certificate authenticates, or the error.
-fn caller(site: &Site, pair: &Pair) -> Result<String, String> {
+pub(super) fn caller(site: &Site, pair: &Pair) -> Result<String, String> {
     site.write("client.pem", &format!("{}{}", pair.certificate, pair.key));
     let status = site.env("CAUDAL_CERTIFICATE_FILE", "client.pem").run("security status --json -v");
     let status: serde_json::Value = status.success().map_err(|output| output.stderr)?.parse().unwrap();

@@ -24,8 +24,12 @@ impl Deref for Site {
 impl Site {
     /// `files` are settings that name a file, with its content.
     pub(super) fn start(files: &[(&str, &str)]) -> Site {
+        Site::with_settings(files, Vec::new())
+    }
+
+    pub(super) fn with_settings(files: &[(&str, &str)], others: Vec<String>) -> Site {
         let certificates = tempfile::tempdir().unwrap();
-        let settings = files.iter().map(|(key, text)| set_file(certificates.path(), key, text));
+        let settings = files.iter().map(|(key, text)| set_file(certificates.path(), key, text)).chain(others);
         let broker = settings.fold(Fixture::new().secured().listener("kafka"), Fixture::setting).broker();
         let directory = broker.key().path.parent().unwrap();
         let cli = broker.without_key().in_directory(directory).env("XDG_CONFIG_HOME", directory);

@@ -3,7 +3,7 @@
 //! An unknown name costs the same work as a wrong password, and gets the same answers.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
@@ -18,6 +18,7 @@ use caudal_proto::secret::Secret;
 use tokio::time::sleep;
 
 use super::caller::{Caller, Identity, ProvenBy};
+use super::subject_rules::Derived;
 use super::tokens::Claims;
 use super::{Security, random, service_account};
 use crate::errors::{check_count, shown};
@@ -39,29 +40,44 @@ impl Security {
             Proof::Broker => return Identity::Broker,
             Proof::Operator => Identity::Operator,
             Proof::User(id) => self.identity(UserId(*id), ProvenBy::ClusterKey),
-            Proof::Subject(subject) => match self.of_certificate_subject(subject) {
-                Ok(identity) => identity,
-                Err(why) => {
-                    self.report_subject(caller, &why);
-                    return Identity::Anonymous;
+            Proof::Subject { subject, in_java } => {
+                match self.of_certificate_subject(subject, in_java.as_deref()) {
+                    Ok(identity) => identity,
+                    Err(why) => {
+                        self.report_subject(caller, &why);
+                        return Identity::Anonymous;
+                    }
                 }
-            },
+            }
         };
         self.audit_login(caller, &identity, "certificate");
         identity
     }
 
     /// The user to whom a subject is mapped, or else the one that `tls.user_rules` names.
-    fn of_certificate_subject(&self, subject: &Arc<str>) -> Result<Identity, String> {
+    fn of_certificate_subject(&self, subject: &Arc<str>, in_java: Option<&str>) -> Result<Identity, String> {
         let catalog = self.views.catalog();
         let unmapped = || format!("the certificate subject \"{subject}\" is not mapped to a user");
         if let Some(stored) = self.subjects.stored(catalog.access(), subject)? {
             return self.of_subject(SubjectKind::Certificate, &stored, None).ok_or_else(unmapped);
         }
-        let name = self
-            .user_rules
-            .user(subject)
-            .ok_or_else(|| unmapped() + ", and matches no rule of tls.user_rules")?;
+        let java_spelling = match in_java {
+            Some(in_java) if in_java != &**subject => format!("; Java spells the subject \"{in_java}\""),
+            _ => String::new(),
+        };
+        let Some(Derived { name, in_kafka }) = self.subject_rules.derive(catalog.access(), subject, in_java)
+        else {
+            return Err(format!("{}, and matches no rule of tls.user_rules{java_spelling}", unmapped()));
+        };
+        if let Some(in_kafka) = in_kafka.filter(|_| self.is_log_due(&self.next_spelling_log_ms)) {
+            let subject: String = subject.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
+            tracing::warn!(
+                ?subject,
+                user = ?name,
+                ?in_kafka,
+                "tls.user_rules names another user than the same rules would in Kafka: set tls.subject_format to java or caudal"
+            );
+        }
         let why = match catalog.access().named(&name) {
             Ok(user) if !user.admin => return Ok(self.identity(user.id, ProvenBy::Rule)),
             // Otherwise whoever gets a certificate with that name from the CA controls the cluster.
@@ -69,19 +85,24 @@ impl Security {
             Err(_) => "does not exist",
         };
         Err(format!(
-            "tls.user_rules maps the certificate subject \"{subject}\" to the user {name:?}, who {why}"
+            "tls.user_rules maps the certificate subject \"{subject}\" to the user {name:?}, who {why}{java_spelling}"
         ))
     }
 
     /// A Kafka client only sees its connection close, so the log must have the reason. The client may still log in with SASL.
     fn report_subject(&self, caller: &Caller, why: &str) {
         self.audit_failure(caller, "", why);
-        let now_ms = self.clock.now().mono_ms;
-        let next = |due_ms| (due_ms <= now_ms).then_some(now_ms + SUBJECT_LOG_MS);
-        if self.next_subject_log_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
+        if self.is_log_due(&self.next_subject_log_ms) {
             let why: String = why.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
             tracing::info!(address = %caller.host(), ?why, "a client certificate authenticates no user");
         }
+    }
+
+    /// Whether a message about a certificate may be logged now. If so, the next one must wait.
+    fn is_log_due(&self, next_log_ms: &AtomicU64) -> bool {
+        let now_ms = self.clock.now().mono_ms;
+        let next = |due_ms| (due_ms <= now_ms).then_some(now_ms + SUBJECT_LOG_MS);
+        next_log_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
     /// Errors: this connection cannot carry a login.

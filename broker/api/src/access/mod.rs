@@ -24,6 +24,7 @@ mod rules;
 mod service_account;
 mod session;
 mod sigv4;
+mod subject_rules;
 mod subjects;
 mod tokens;
 mod tolerated;
@@ -37,8 +38,8 @@ use std::time::Duration;
 
 pub use caudal_broker_base::rights::{Operation, ResourceType, Right};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::config::UserRules;
 pub use caudal_broker_runtime::config::{PushDestination, PushHost};
+use caudal_broker_runtime::config::{SubjectFormat, UserRules};
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::tls::Mode;
 use caudal_broker_runtime::views::Views;
@@ -71,10 +72,12 @@ pub(crate) struct Security {
     clock: Clock,
     provider: Option<Arc<Provider>>,
     subjects: subjects::Subjects,
-    user_rules: UserRules,
+    subject_rules: subject_rules::SubjectRules,
     webhooks: Arc<Webhooks>,
     /// When the next rejected certificate may be logged, by the monotonic clock.
     next_subject_log_ms: AtomicU64,
+    /// The same for a certificate whose two spellings name different users.
+    next_spelling_log_ms: AtomicU64,
     tokens: tokens::Tokens,
     guesses: guesses::Guesses,
     deriving: Permits,
@@ -101,9 +104,10 @@ impl Security {
             clock,
             provider,
             subjects: subjects::Subjects::default(),
-            user_rules: UserRules::default(),
+            subject_rules: subject_rules::SubjectRules::default(),
             webhooks: Arc::default(),
             next_subject_log_ms: AtomicU64::new(0),
+            next_spelling_log_ms: AtomicU64::new(0),
             tokens: tokens::Tokens::new(),
             guesses: guesses::Guesses::default(),
             deriving: Permits::new(DERIVATIONS_AT_ONCE / 2, DERIVATIONS_AT_ONCE),
@@ -114,8 +118,8 @@ impl Security {
         }
     }
 
-    pub(crate) fn with_user_rules(self, user_rules: UserRules) -> Security {
-        Security { user_rules, ..self }
+    pub(crate) fn with_user_rules(self, rules: UserRules, format: SubjectFormat) -> Security {
+        Security { subject_rules: subject_rules::SubjectRules { rules, format }, ..self }
     }
 
     pub(crate) fn with_webhooks(self, webhooks: Arc<Webhooks>) -> Security {

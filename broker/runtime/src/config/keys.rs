@@ -16,8 +16,8 @@ use super::values::{
     boolean, host, host_and_port, label, listen, micros_in, millis_in, not_blank, one_of, path, seed, size_in,
 };
 use super::{
-    Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, UserRules, console, parse_duration,
-    parse_size, push, security,
+    Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, SubjectFormat, UserRules, console,
+    parse_duration, parse_size, push, security,
 };
 
 /// A key of the configuration.
@@ -570,6 +570,23 @@ const KEYS: &[Key] = &[
         doc: "Rules that derive a user name from the subject of a client certificate that is not mapped to a user, in the syntax \
               of Kafka's ssl.principal.mapping.rules. The user must exist, and must not be an admin.",
         set: |config, text| UserRules::parse(text).map(|rules| config.security.user_rules = rules),
+    },
+    Key {
+        name: "tls.subject_format",
+        kind: Kind::Text,
+        default: Some("both"),
+        example: "",
+        doc: "The spelling of a subject that tls.user_rules sees: java as in Kafka, caudal as in the audit log, or both, \
+              which tries caudal first.",
+        set: |config, text| {
+            let formats = [
+                ("both", SubjectFormat::Both),
+                ("caudal", SubjectFormat::Caudal),
+                ("java", SubjectFormat::Java),
+            ];
+            config.security.subject_format = one_of(text, formats)?;
+            Ok(())
+        },
     },
     Key {
         name: "oidc.keys",

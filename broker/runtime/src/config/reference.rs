@@ -65,6 +65,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
         || key.name.ends_with(".listen")
         || key.name.starts_with(registry::SECTION)
         || key.name.starts_with(remote::SECTION)
+        || key.name.starts_with("tls.")
         || BUDGETS.contains(&key.name)
         || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY, FOLLOWER_FETCHING, DEMOTION]
             .contains(&key.name);

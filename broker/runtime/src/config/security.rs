@@ -8,7 +8,7 @@ use std::time::Duration;
 use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
 
 use super::settings::Given;
-use super::{Config, ConfigError, UserRules};
+use super::{Config, ConfigError, SubjectFormat, UserRules};
 
 /// Where systemd puts the files of `LoadCredential`.
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
@@ -51,6 +51,8 @@ pub struct Security {
     pub client_authority: Option<PathBuf>,
     /// `tls.user_rules`: the users of their subjects.
     pub user_rules: UserRules,
+    /// `tls.subject_format`: the spelling of a subject to which those rules apply.
+    pub subject_format: SubjectFormat,
     /// `kafka.sasl_plaintext`: the addresses of `kafka.listen` that accept a login without TLS.
     pub sasl_plaintext: Vec<SocketAddr>,
     /// `kafka.sasl_plaintext_mechanisms`: what those offer without TLS in addition to SCRAM.

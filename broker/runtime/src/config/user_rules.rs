@@ -2,7 +2,21 @@
 
 use regex::bytes::{Regex, RegexBuilder};
 
+use super::java_pattern;
+
 const SYNTAX: &str = "expected rules such as RULE:^CN=([^,]+),.*$/$1/L or DEFAULT, separated by commas";
+
+/// `tls.subject_format`: the spelling of a subject that the rules see.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum SubjectFormat {
+    /// Caudal's, and Java's if that names no existing user.
+    #[default]
+    Both,
+    /// RFC 4514 with a keyword for every known attribute, such as `EMAIL=ops@shop.test,CN=mailer`.
+    Caudal,
+    /// As in Kafka, such as `1.2.840.113549.1.9.1=#160d…,CN=mailer`.
+    Java,
+}
 
 /// The rules in their order. The default has none.
 #[derive(Debug, Clone, Default)]
@@ -50,11 +64,7 @@ impl UserRules {
     /// The name that the first matching rule gives.
     pub fn user(&self, subject: &str) -> Option<String> {
         let bytes = subject.as_bytes();
-        let matches = |rule: &&Rule| match rule {
-            Rule::Default => true,
-            Rule::Replace { whole, .. } => whole.is_match(bytes),
-        };
-        match self.rules.iter().find(matches)? {
+        match self.rules.iter().find(|rule| rule.matches(subject))? {
             Rule::Default => Some(subject.to_owned()),
             // Kafka replaces with the unanchored pattern. Its result can differ, and must name the same user here.
             Rule::Replace { pattern, replacement, change_case, .. } => {
@@ -62,9 +72,53 @@ impl UserRules {
             }
         }
     }
+
+    /// The name that Kafka gives to a subject in Java's spelling.
+    pub fn kafka_user(&self, subject: &str) -> Option<String> {
+        match self.rules.iter().find(|rule| rule.matches(subject))? {
+            Rule::Default => Some(subject.to_owned()),
+            Rule::Replace { pattern, replacement, change_case, .. } => {
+                str::from_utf8(&replace_as_java(pattern, subject, replacement)).ok().map(change_case)
+            }
+        }
+    }
+
+    /// Whether a rule matches `subject` before any rule matches `other`.
+    pub fn matches_earlier(&self, subject: &str, other: &str) -> bool {
+        self.rules.iter().take_while(|rule| !rule.matches(other)).any(|rule| rule.matches(subject))
+    }
+}
+
+/// Java's `replaceAll`. Unlike [`Regex::replace_all`], it also replaces an empty match directly after another match, so that
+/// `RULE:.*/guest/` gives `guestguest`.
+fn replace_as_java(pattern: &Regex, subject: &str, replacement: &str) -> Vec<u8> {
+    let bytes = subject.as_bytes();
+    let mut result = Vec::new();
+    let mut copied = 0;
+    let mut position = 0;
+    while position <= bytes.len() {
+        let Some(captures) = pattern.captures_at(bytes, position) else { break };
+        let found = captures.get_match();
+        // An empty pattern also matches between the bytes of a character.
+        if !found.is_empty() || subject.is_char_boundary(found.start()) {
+            result.extend_from_slice(&bytes[copied..found.start()]);
+            captures.expand(replacement.as_bytes(), &mut result);
+            copied = found.end();
+        }
+        position = found.end() + usize::from(found.is_empty());
+    }
+    result.extend_from_slice(&bytes[copied..]);
+    result
 }
 
 impl Rule {
+    fn matches(&self, subject: &str) -> bool {
+        match self {
+            Rule::Default => true,
+            Rule::Replace { whole, .. } => whole.is_match(subject.as_bytes()),
+        }
+    }
+
     /// Reads one rule. Also returns the text after its comma.
     fn parse(text: &str) -> Result<(Rule, &str), String> {
         let (rule, rest) = match text.strip_prefix("DEFAULT") {
@@ -77,7 +131,8 @@ impl Rule {
                     Some(("U", rest)) => (str::to_uppercase, rest),
                     _ => (str::to_owned, rest),
                 };
-                let (pattern, whole) = (compile(pattern)?, compile(&format!(r"\A(?:{pattern})\z"))?);
+                let pattern = compile_in_either_syntax(pattern)?;
+                let whole = compile(&format!(r"\A(?:{pattern})\z"))?;
                 let replacement = translate(replacement, &pattern)?;
                 (Rule::Replace { whole, pattern, replacement, change_case }, rest)
             }
@@ -99,13 +154,24 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     }
 }
 
+/// A pattern that [`regex`] accepts keeps the meaning that it has in release 0.5.0. Any other is read as Java reads it.
+fn compile_in_either_syntax(pattern: &str) -> Result<Regex, String> {
+    compile(pattern).or_else(|_| {
+        let Some(translated) = java_pattern::translate(pattern) else {
+            return Err(format!(
+                "the pattern `{pattern}` is invalid or not supported: check its brackets, and avoid backreferences, flags \
+                 other than i, m and s, Unicode scripts, and (?i) with classes beyond ASCII"
+            ));
+        };
+        compile(&translated).map_err(|why| why.replacen(&translated, pattern, 1))
+    })
+}
+
 /// As in Java, `\w` and `(?i)` know only ASCII.
 fn compile(pattern: &str) -> Result<Regex, String> {
     RegexBuilder::new(pattern).unicode(false).build().map_err(|error| {
         let message = error.to_string();
         let cause = message.lines().next_back().unwrap_or_default().trim_start_matches("error: ");
-        let cause =
-            cause.replace("Unicode not allowed here", r"write a class such as [a-z0-9] instead of \p{…}");
         format!("the pattern `{pattern}` is invalid or not supported: {cause}")
     })
 }
@@ -178,7 +244,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_rules_or_an_error(text in r"(RULE:|DEFAULT|[/,\\$(){}.*1Lé ]){0,16}", subject in r"\PC{0,8}") {
+        fn any_text_is_rules_or_an_error(text in r"(RULE:|DEFAULT|[/,\\$(){}.*1Lé QEpw\[\]-]){0,16}", subject in r"\PC{0,8}") {
             if let Ok(rules) = UserRules::parse(&text) {
                 let name = rules.user(&subject);
                 prop_assert!(!text.trim_start().starts_with("DEFAULT") || name == Some(subject));

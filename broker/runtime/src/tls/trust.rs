@@ -14,7 +14,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use x509_cert::der::Decode;
 
-use super::Proof;
+use super::{Proof, java_subject};
 
 /// The content of `tls.client_authority`.
 #[derive(Debug, Clone)]
@@ -55,8 +55,12 @@ impl Trust {
     pub(super) fn proof(&self, certificate: &CertificateDer<'_>) -> Proof {
         if self.issuer(certificate).is_none() {
             let fields = x509_cert::Certificate::from_der(certificate);
-            let subject = fields.map(|fields| fields.tbs_certificate.subject.to_string()).unwrap_or_default();
-            return if subject.is_empty() { Proof::Encrypted } else { Proof::Subject(subject.into()) };
+            let name = fields.map(|fields| fields.tbs_certificate.subject).unwrap_or_default();
+            let subject = name.to_string();
+            if subject.is_empty() {
+                return Proof::Encrypted;
+            }
+            return Proof::Subject { subject: subject.into(), in_java: java_subject(&name).map(Arc::from) };
         }
         match Role::of(certificate) {
             Some(Role::Node(_)) => Proof::Broker,
