@@ -11,7 +11,7 @@ use crate::context::{Context, print, tell};
 use crate::counted::counted;
 use crate::escape::escaped;
 use crate::failure::{Code, Failure};
-use crate::values::SubjectName;
+use crate::values::{SubjectName, UserRules};
 
 const EXAMPLES: &str = "Examples:
   caudal migrate acls --from kafka-1:9093 --source-config client.properties --dry-run
@@ -56,8 +56,9 @@ struct Skipped<'a> {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let mut plan =
-        AclPlan::read(&args.from, args.source_config.as_deref(), &admin, SubjectName::parse).await?;
+    let properties = args.source_config.as_deref();
+    let check_rules = |text: &str| UserRules::parse(text).map(drop);
+    let mut plan = AclPlan::read(&args.from, properties, &admin, SubjectName::parse, check_rules).await?;
     plan.warnings.push(NOT_COPIED.to_owned());
     let applied = !args.dry_run && plan.check().is_ok();
     if applied {

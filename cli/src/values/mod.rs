@@ -9,7 +9,7 @@ mod rate;
 
 pub(crate) use address::with_port;
 pub(crate) use caudal_broker::api::access::SubjectName;
-pub(crate) use caudal_broker::config::{not_toml, read_text};
+pub(crate) use caudal_broker::config::{UserRules, not_toml, read_text};
 pub(crate) use caudal_display::duration::show_duration;
 pub(crate) use caudal_display::pair::{Pair, config_pair};
 pub(crate) use caudal_display::size::show_size;

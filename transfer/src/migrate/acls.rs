@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use caudal_client::{Admin, Operation, Resource, Rule, User};
-use caudal_transfer_kafka::{self as kafka, Acl, Security};
+use caudal_transfer_kafka::{self as kafka, Acl, Config, Security};
 
 use self::convert::Omitted;
 use super::Error;
@@ -66,7 +66,8 @@ struct Existing {
 }
 
 impl AclPlan {
-    /// Reads both clusters, and changes neither. `parse_subject` must read a certificate's subject as the brokers do.
+    /// Reads both clusters, and changes neither. `parse_subject` and `check_rules` must read a certificate's subject and
+    /// `tls.user_rules` as the brokers do.
     ///
     /// # Errors
     /// A cluster is unavailable, has no ACLs enabled, or rejects the login.
@@ -75,15 +76,15 @@ impl AclPlan {
         properties: Option<&Path>,
         target: &Admin,
         parse_subject: fn(&str) -> Option<Name>,
+        check_rules: fn(&str) -> Result<(), String>,
     ) -> Result<AclPlan, Error> {
         let security = properties.map(Security::from_file).transpose()?.unwrap_or_default();
         let source = kafka::Client::connect(source, security).await?;
         let acls = source.acls().await?.ok_or(Error::NoAuthorizer)?;
-        let has_rules = source.broker_configs().await.map(|configs| {
-            configs.iter().any(|it| it.name.ends_with("ssl.principal.mapping.rules") && it.value != "DEFAULT")
-        });
+        let mut mappings = source.broker_configs().await.unwrap_or_default();
+        mappings.retain(|it| it.name.ends_with("ssl.principal.mapping.rules") && it.value != "DEFAULT");
         // With mapping rules, a principal is their result. A mapped subject would override the same rules in Caudal.
-        let parse_subject = if has_rules == Ok(true) { |_: &str| None } else { parse_subject };
+        let parse_subject = if mappings.is_empty() { parse_subject } else { |_: &str| None };
         let (users, rules) = access::read(target).await?;
         let existing = |user: User| Existing {
             name: user.name,
@@ -92,14 +93,20 @@ impl AclPlan {
         };
         let users: Vec<_> = users.into_iter().map(existing).collect();
         let mut plan = AclPlan::new(&acls, &users, &rules.into_iter().collect(), parse_subject);
-        plan.warnings.extend(match has_rules {
-            Ok(true) => Some(
-                "the source has ssl.principal.mapping.rules, so no subjects are mapped: set tls.user_rules"
-                    .to_owned(),
-            ),
-            _ if plan.new_subjects.is_empty() => None,
-            _ => Some("the mapped certificate subjects have priority over tls.user_rules".to_owned()),
-        });
+        for Config { name, value, .. } in mappings {
+            let advice = match check_rules(&value) {
+                // Kafka may hide the settings of a single listener.
+                Err(why) if value.contains("RULE:") => {
+                    format!("rewrite them for tls.user_rules, which rejects {why}")
+                }
+                _ => "set tls.user_rules to the same value, and tls.subject_format to java".to_owned(),
+            };
+            plan.warnings.push(format!("the source has {name}, so no subjects are mapped: {advice}"));
+        }
+        if !plan.new_subjects.is_empty() {
+            plan.warnings
+                .push("the mapped certificate subjects have priority over tls.user_rules".to_owned());
+        }
         Ok(plan)
     }
 

@@ -24,7 +24,13 @@ const SETTINGS: &[Check] = &[
     (
         "ssl.principal.mapping.rules",
         |rules| is_set(rules) && rules != "DEFAULT",
-        "set tls.user_rules to the same value",
+        "set tls.user_rules to the same value, and tls.subject_format to java",
+    ),
+    (
+        "ssl.client.auth",
+        |mode| is_set(mode) && !mode.eq_ignore_ascii_case("none"),
+        "Caudal rejects client certificates of version 1, with CA:TRUE, or with weak algorithms: find them with the \
+         command in \"Client certificates\" of the migration guide",
     ),
     ("allow.everyone.if.no.acl.found", |on| on != "false", "Caudal denies whatever no ACL allows"),
     (
@@ -142,6 +148,7 @@ mod tests {
             ("listeners", "PLAINTEXT://:9092"),
             ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT"),
             ("ssl.principal.mapping.rules", "DEFAULT"),
+            ("ssl.client.auth", "none"),
             ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
         ];
         assert_eq!(found(&defaults), [""; 0]);
