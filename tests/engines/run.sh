@@ -25,7 +25,7 @@ with_librdkafka() {
 }
 
 all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry
-    migration migration-kafka2 migration-acls)
+    migration migration-kafka2 migration-acls migration-rules)
 if [ $# -eq 0 ]; then set -- "${all[@]}"; fi
 for name in "$@"; do
     [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown scenario \"$name\"; choose from: ${all[*]}" >&2; exit 2; }
@@ -40,7 +40,8 @@ for name in "$@"; do
     flink*) scenario flink "$name" INCREMENTING ;;
     migration) with_librdkafka migration kafka ;;
     migration-kafka2) fetch kafka2; with_librdkafka migration kafka2 ;;
-    migration-acls) with_librdkafka acls ;;
+    migration-acls) with_librdkafka acls subjects ;;
+    migration-rules) with_librdkafka acls rules ;;
     mirror) fetch_kafka; with_both 3 mirror_from ;;
     *) scenario "${name//-/_}" ;;
     esac
