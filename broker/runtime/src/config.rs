@@ -73,6 +73,8 @@ pub struct Config {
     pub kafka_follower_fetching: bool,
     /// `kafka.initial_rebalance_delay_ms`: how long the first members of a classic group wait for others.
     pub kafka_initial_rebalance_delay_ms: u64,
+    /// `kafka.consumer_session_timeout_ms`: the session timeout of members that use Kafka's consumer protocol.
+    pub kafka_consumer_session_timeout_ms: u64,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
     pub kafka_partitions: i32,
     /// `kinesis.listen`: where Kinesis clients connect, if anywhere.
@@ -291,6 +293,7 @@ impl Draft {
             kafka_auto_create_topics: true,
             kafka_follower_fetching: false,
             kafka_initial_rebalance_delay_ms: 500,
+            kafka_consumer_session_timeout_ms: 0,
             kafka_partitions: 0,
             kinesis_listen: None,
             registry_listen: None,

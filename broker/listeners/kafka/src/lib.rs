@@ -82,6 +82,8 @@ struct Settings {
     offset_retention_ms: i64,
     transactional_id_retention_ms: i64,
     initial_rebalance_delay_ms: u64,
+    /// The requests of the consumer protocol have no field for it.
+    consumer_session_timeout_ms: u32,
 }
 
 impl Settings {
@@ -95,6 +97,8 @@ impl Settings {
             offset_retention_ms: config.budgets.offset_retention_ms,
             transactional_id_retention_ms: config.budgets.transactional_ids.retention_ms,
             initial_rebalance_delay_ms: config.kafka_initial_rebalance_delay_ms,
+            consumer_session_timeout_ms: u32::try_from(config.kafka_consumer_session_timeout_ms)
+                .expect("invariant: the setting is at most 30 minutes"),
         }
     }
 }

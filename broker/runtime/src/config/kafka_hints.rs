@@ -21,6 +21,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("num.partitions", "kafka.partitions"),
     ("auto.create.topics.enable", "kafka.auto_create_topics"),
     ("group.initial.rebalance.delay.ms", "kafka.initial_rebalance_delay_ms"),
+    ("group.consumer.session.timeout.ms", "kafka.consumer_session_timeout_ms"),
     ("num.io.threads", "shards"),
     ("num.network.threads", "shards"),
     ("log.retention.bytes", "topic.retention.bytes"),
@@ -49,6 +50,9 @@ const AUTOMATIC_ID: &str = "remove it, because the cluster assigns node ids auto
 
 const NO_JMX: &str = "remove it, because metrics are served to Prometheus at http.listen";
 
+const ANY_SESSION_TIMEOUT: &str =
+    "remove it, because session timeouts from 1 second to 30 minutes are accepted";
+
 /// Kafka's settings that have no counterpart.
 const UNNEEDED: &[(&str, &str)] = &[
     ("broker.id", AUTOMATIC_ID),
@@ -61,6 +65,12 @@ const UNNEEDED: &[(&str, &str)] = &[
     ("metrics.jmx.", NO_JMX),
     ("password.encoder.", "remove it, because Caudal stores only hashes of passwords"),
     ("delegation.token.", "remove it, because delegation tokens are not supported"),
+    ("group.min.session.timeout.ms", ANY_SESSION_TIMEOUT),
+    ("group.max.session.timeout.ms", ANY_SESSION_TIMEOUT),
+    (
+        "group.consumer.heartbeat.interval.ms",
+        "remove it, because the interval follows from kafka.consumer_session_timeout_ms",
+    ),
     ("process.roles", "remove it, because the brokers elect the controller among themselves"),
     ("default.replication.factor", "remove it, and set the replication factor when you create a topic"),
     ("offsets.topic.", "remove it, because the broker manages its internal topics"),

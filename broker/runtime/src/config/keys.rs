@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use caudal_proto::scram::Mechanism;
 
 use crate::limits::{
-    ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MEMORY_BYTES,
-    MOVE_BYTES_PER_SECOND_MIN, OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX,
-    STALL_TIMEOUT_MS, TRANSACTIONAL_ID_BUDGET_BYTES,
+    ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, GROUP_SESSION_MS,
+    MEMORY_BYTES, MOVE_BYTES_PER_SECOND_MIN, OFFSET_RETENTION_MS, POLL_MICROS_MAX,
+    SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS, TRANSACTIONAL_ID_BUDGET_BYTES,
 };
 
 use super::error::unknown;
@@ -76,6 +76,7 @@ pub(super) const FOLLOWER_FETCHING: &str = "kafka.follower_fetching";
 
 /// Likewise for release 0.5.0.
 pub(super) const DEMOTION: &str = "cluster.demotion";
+pub(super) const CONSUMER_SESSION_TIMEOUT: &str = "kafka.consumer_session_timeout_ms";
 
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
@@ -222,6 +223,19 @@ const KEYS: &[Key] = &[
               rebalances only once.",
         set: |config, text| {
             millis_in(text, 0..=30_000).map(|ms| config.kafka_initial_rebalance_delay_ms = ms)
+        },
+    },
+    Key {
+        name: CONSUMER_SESSION_TIMEOUT,
+        kind: Kind::Duration,
+        default: Some("45000"),
+        example: "",
+        doc: "A Kafka consumer with group.protocol=consumer is removed from its group after this many milliseconds without a \
+              heartbeat. Its heartbeat interval is a third of this, and at most 3 seconds. Use the same value on all brokers: \
+              that of the group's current coordinator applies.",
+        set: |config, text| {
+            let allowed = u64::from(*GROUP_SESSION_MS.start())..=u64::from(*GROUP_SESSION_MS.end());
+            millis_in(text, allowed).map(|ms| config.kafka_consumer_session_timeout_ms = ms)
         },
     },
     Key {

@@ -4,7 +4,10 @@ use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{self, ALLOW_EMPTY, BUDGETS, DEMOTION, FOLLOWER_FETCHING, Key, Kind, STALL_TIMEOUT};
+use super::keys::{
+    self, ALLOW_EMPTY, BUDGETS, CONSUMER_SESSION_TIMEOUT, DEMOTION, FOLLOWER_FETCHING, Key, Kind,
+    STALL_TIMEOUT,
+};
 use super::{registry, remote, webhook};
 
 const HEAD: &str = "\
@@ -67,6 +70,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
         || key.name.starts_with(remote::SECTION)
         || key.name.starts_with("tls.")
         || BUDGETS.contains(&key.name)
+        || key.name == CONSUMER_SESSION_TIMEOUT
         || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY, FOLLOWER_FETCHING, DEMOTION]
             .contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });

@@ -126,6 +126,7 @@ advertise = "b1:4"
 auto_create_topics = false
 follower_fetching = true
 initial_rebalance_delay_ms = 3
+consumer_session_timeout_ms = 3000
 partitions = 3
 [http]
 listen = "localhost:3"
@@ -181,6 +182,7 @@ fn every_key_reaches_its_place() {
         kafka_auto_create_topics: false,
         kafka_follower_fetching: true,
         kafka_initial_rebalance_delay_ms: 3,
+        kafka_consumer_session_timeout_ms: 3000,
         kafka_partitions: 3,
         kinesis_listen: Some("127.0.0.1:5".parse().unwrap()),
         registry_listen: Some("127.0.0.1:6".parse().unwrap()),

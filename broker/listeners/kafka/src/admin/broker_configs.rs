@@ -70,6 +70,7 @@ pub fn client_settings(config: &Config) -> BTreeMap<String, String> {
 fn client_entries(settings: &Settings) -> Vec<Entry> {
     let set = [
         ("auto.create.topics.enable", settings.new_topics.create.to_string()),
+        ("group.consumer.session.timeout.ms", settings.consumer_session_timeout_ms.to_string()),
         ("group.initial.rebalance.delay.ms", settings.initial_rebalance_delay_ms.to_string()),
         ("num.partitions", settings.new_topics.partitions.to_string()),
     ];

@@ -27,9 +27,6 @@ use crate::{Kafka, allowed, codes};
 const LEAVES: i32 = -1;
 const LEAVES_AND_RETURNS: i32 = -2;
 
-/// The session timeout: the request has no field for it, and clients rely on Kafka's default.
-const SESSION_MS: u32 = 45_000;
-
 /// Kafka's numbers of the protocol that a member uses.
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
@@ -87,7 +84,8 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
         subscription: subscription(&request)?,
         assignor: assignor(request.server_assignor.as_deref().unwrap_or_default())?,
         owned,
-        session_timeout_ms: (epoch == 0).then_some(SESSION_MS),
+        // In every heartbeat, so that a changed setting also applies to running members.
+        session_timeout_ms: Some(kafka.settings.consumer_session_timeout_ms),
         rebalance_timeout_ms: u32::try_from(request.rebalance_timeout_ms)
             .ok()
             .map(|ms| ms.clamp(*GROUP_REBALANCE_MS.start(), *GROUP_REBALANCE_MS.end())),

@@ -1,0 +1,38 @@
+//! The session timeouts of group members, in both of Kafka's protocols.
+
+use caudal_harness::{Fixture, wait};
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::list_groups;
+use caudal_tests::kafka::client::Client;
+
+use super::group_client::Identity;
+
+/// Waits until the group `g`, whose only member is silent, has been removed with that member.
+async fn wait_for_expiry(client: &mut Client) {
+    let request = list_groups::Request::default();
+    wait::until_async("the session expires", async || {
+        wait::equal(client.ask(4, &request).await.groups.len(), 0)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_setting_is_the_session_timeout_of_the_consumer_protocol_also_for_running_members() {
+    let fixture = Fixture::new().listener("kafka").setting("kafka.consumer_session_timeout_ms=30m");
+    let mut broker = fixture.topic("t").broker();
+    let member = Identity::new("m", None);
+    let mut client = Client::connect(&broker).await;
+    let joined = client.ask(1, &member.consumer(0)).await;
+    assert_eq!((joined.error_code, joined.heartbeat_interval_ms), (ErrorCode::NONE, 3000));
+
+    broker.stop().unwrap();
+    broker.restart_with(&["kafka.consumer_session_timeout_ms=3s"]).unwrap();
+    let mut client = Client::connect(&broker).await;
+    let heartbeat = member.consumer(joined.member_epoch);
+    let response = client
+        .ask_until("the coordinator responds", 1, &heartbeat, |it| it.error_code == ErrorCode::NONE)
+        .await;
+    assert_eq!(response.heartbeat_interval_ms, 1000);
+    wait_for_expiry(&mut client).await;
+    assert_eq!(client.ask(1, &heartbeat).await.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
+}
