@@ -2,7 +2,7 @@
 
 use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
-use caudal_kafka::messages::list_groups;
+use caudal_kafka::messages::{join_group, list_groups};
 use caudal_tests::kafka::client::Client;
 
 use super::group_client::Identity;
@@ -35,4 +35,19 @@ async fn the_setting_is_the_session_timeout_of_the_consumer_protocol_also_for_ru
     assert_eq!(response.heartbeat_interval_ms, 1000);
     wait_for_expiry(&mut client).await;
     assert_eq!(client.ask(1, &heartbeat).await.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_classic_member_may_have_a_session_of_one_second() {
+    let broker = Fixture::new().listener("kafka").topic("t").broker();
+    let mut client = Client::connect(&broker).await;
+    let join =
+        |session_timeout_ms| join_group::Request { session_timeout_ms, ..Identity::new("", None).join() };
+    for session_timeout_ms in [-1, 0, 999, 1_800_001] {
+        let response = client.ask(3, &join(session_timeout_ms)).await;
+        assert_eq!(response.error_code, ErrorCode::INVALID_SESSION_TIMEOUT, "{session_timeout_ms}");
+    }
+    let response = client.ask(3, &join(1000)).await;
+    assert_eq!((response.error_code, response.members.len()), (ErrorCode::NONE, 1));
+    wait_for_expiry(&mut client).await;
 }

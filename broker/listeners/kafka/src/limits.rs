@@ -1,7 +1,5 @@
 //! The limits of the Kafka listener, with their reasons. Those of the crates below are re-exported.
 
-use std::ops::RangeInclusive;
-
 pub use caudal_broker_api::limits::*;
 
 /// The most bytes that a read makes room for, unless a request is known to need more.
@@ -55,9 +53,6 @@ pub(super) const FETCH_THROTTLE_MS_MAX: u64 = 10_000;
 
 /// How far a user may be above a quota before a new connection no longer gets a request through.
 pub(super) const QUOTA_DEBT_MS_MAX: u64 = 30_000;
-
-/// Session timeouts of classic groups: Kafka's own limits.
-pub(super) const SESSION_MS: RangeInclusive<u32> = 6_000..=1_800_000;
 
 /// Characters of a client's name that are kept.
 pub(super) const CLIENT_CHARS_MAX: usize = 100;

@@ -65,7 +65,7 @@ def join_validation(s):
     create(s, "t")
     unusual = {
         "empty group id": dict(groupId=""),
-        "session timeout 5999": dict(sessionTimeoutMs=5999),
+        "session timeout 999": dict(sessionTimeoutMs=999),
         "session timeout 1800001": dict(sessionTimeoutMs=1_800_001),
         "rebalance timeout 500": dict(rebalanceTimeoutMs=500),
         "largest rebalance timeout": dict(rebalanceTimeoutMs=2**31 - 1),

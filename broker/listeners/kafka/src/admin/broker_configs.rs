@@ -11,7 +11,7 @@ use caudal_kafka::PRODUCE_FRAME_MAX;
 
 use super::configs::Entry;
 use crate::limits::{
-    GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX, IDLE_MS, PRODUCER_EXPIRY_MS, SESSION_MS,
+    GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX, GROUP_SESSION_MS, IDLE_MS, PRODUCER_EXPIRY_MS,
     TRANSACTION_TIMEOUT_MS_MAX,
 };
 use crate::{Kafka, Settings};
@@ -77,9 +77,9 @@ fn client_entries(settings: &Settings) -> Vec<Entry> {
     let built_in = [
         ("connections.max.idle.ms", IDLE_MS.to_string()),
         ("delete.topic.enable", "true".to_owned()),
-        ("group.max.session.timeout.ms", SESSION_MS.end().to_string()),
+        ("group.max.session.timeout.ms", GROUP_SESSION_MS.end().to_string()),
         ("group.max.size", GROUP_MEMBERS_MAX.to_string()),
-        ("group.min.session.timeout.ms", SESSION_MS.start().to_string()),
+        ("group.min.session.timeout.ms", GROUP_SESSION_MS.start().to_string()),
         ("offset.metadata.max.bytes", GROUP_METADATA_BYTES_MAX.to_string()),
         ("offsets.retention.minutes", (settings.offset_retention_ms / 60_000).to_string()),
         ("producer.id.expiration.ms", PRODUCER_EXPIRY_MS.to_string()),

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::joiner::{self, Joiner};
 use super::restarts;
 use crate::groups::{initial_delay, mixed_protocol};
-use crate::limits::{CLIENT_CHARS_MAX, SESSION_MS};
+use crate::limits::{CLIENT_CHARS_MAX, GROUP_SESSION_MS};
 use crate::{Kafka, codes};
 
 /// From this version on a client joins twice: the first time it only gets an id, so that a retry adds no second member.
@@ -39,7 +39,7 @@ pub(crate) async fn join(
         return refused(codes::group(&refusal), &request.member_id);
     }
     let session_ms = u32::try_from(request.session_timeout_ms).unwrap_or(0);
-    if !SESSION_MS.contains(&session_ms) {
+    if !GROUP_SESSION_MS.contains(&session_ms) {
         return refused(ErrorCode::INVALID_SESSION_TIMEOUT, &request.member_id);
     }
     if request.protocol_type.is_empty() || request.protocols.is_empty() {
@@ -201,7 +201,7 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
             ClassicPhase::Joining => {
                 return Err(GroupRefusal::Rebalancing { group: group.to_string() }.into());
             }
-            ClassicPhase::Assigning => news(kafka, &group, &view, *SESSION_MS.start()).await?,
+            ClassicPhase::Assigning => news(kafka, &group, &view, *GROUP_SESSION_MS.start()).await?,
         }
         synced = true;
     }
