@@ -21,6 +21,7 @@ mod import;
 mod old_versions;
 mod record_errors;
 mod replays;
+mod revocation;
 mod session_timeouts;
 mod sessions;
 mod share_groups;

@@ -8,8 +8,8 @@ use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{GroupRefusal, Refusal, check_count, invalid, reason};
 use caudal_broker_api::groups::{
-    Beat, GroupKind, GroupState, MemberDescription, MemberView, Subscription, SubscriptionField, assignor,
-    group_name, unquoted_pattern,
+    Beat, GroupKind, GroupState, MemberDescription, Subscription, SubscriptionField, assignor, group_name,
+    unquoted_pattern,
 };
 use caudal_broker_api::topics::{PartitionId, TopicId};
 use caudal_kafka::messages::consumer_group_describe;
@@ -92,12 +92,14 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
         polled_ms_ago: None,
     };
     let view = kafka.context.kafka_heartbeat(beat, unchanged(&request)).await?;
-    kafka.holdings.answered(&group, epoch, said, &view);
+    let next = kafka.holdings.next_assignment(&group, epoch, said, &view, |id| kafka.context.is_deleted(id));
+    // Withheld partitions follow at the same epoch.
+    let sends_assignment = says_all || view.epoch != epoch || next.has_changed;
     Ok(Response {
         member_id: Some((&*view.member).into()),
         member_epoch: view.epoch,
         heartbeat_interval_ms: i32::try_from(view.heartbeat_ms).unwrap_or(i32::MAX),
-        assignment: (says_all || view.epoch != epoch).then(|| assignment(&view)),
+        assignment: sends_assignment.then(|| assignment(next.partitions)),
         ..Response::default()
     })
 }
@@ -145,8 +147,8 @@ fn owned(topics: &[Topic]) -> Result<Vec<PartitionId>, Refusal> {
     Ok(topics.iter().flat_map(|topic| -> Vec<PartitionId> { of_topic(topic) }).collect())
 }
 
-fn assignment(view: &MemberView) -> Assignment {
-    let topics = by_topic(view.partitions.iter().map(|(id, _)| *id));
+fn assignment(partitions: BTreeSet<PartitionId>) -> Assignment {
+    let topics = by_topic(partitions.into_iter());
     let topic = |(id, partitions): (TopicId, Vec<i32>)| Topic { topic_id: id.0, partitions };
     Assignment { topic_partitions: topics.into_iter().map(topic).collect() }
 }
