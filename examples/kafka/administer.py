@@ -60,6 +60,13 @@ def by_kafka_python(brokers: str, topic: str) -> None:
     admin.create_partitions({topic: 4})
     wait_for(4, lambda: len(admin.describe_topics([topic])[0]["partitions"]))
 
+    def partitions_by_page() -> list[list[int]]:
+        first = admin.describe_topic_partitions([topic], response_partition_limit=3)
+        second = admin.describe_topic_partitions([topic], cursor=first["next_cursor"])
+        return [[partition["partition_index"] for partition in page["topics"][0]["partitions"]] for page in (first, second)]
+
+    wait_for([[0, 1, 2], [3]], partitions_by_page)
+
     admin.alter_configs([Resource("TOPIC", topic, {"segment.ms": "3600000"})])
     wait_for({"retention.ms", "segment.ms"}, lambda: set(admin.describe_configs([Resource("TOPIC", topic, None)])["topic"][topic]))
 

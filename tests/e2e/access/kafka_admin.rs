@@ -3,7 +3,7 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     alter_user_scram_credentials, create_topics, delete_topics, describe_acls, describe_cluster,
-    describe_configs, elect_leaders, incremental_alter_configs,
+    describe_configs, describe_topic_partitions, elect_leaders, incremental_alter_configs,
 };
 
 use super::*;
@@ -90,4 +90,32 @@ async fn unusual_requests_about_users_get_kafkas_codes() {
     }
     let by_host_name = describe_acls::Request { host_filter: Some("localhost".into()), ..Default::default() };
     assert_eq!(admin.ask(3, &by_host_name).await.error_code, ErrorCode::NONE);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_of_topics_and_their_cursors_reveal_no_hidden_topic() {
+    use describe_topic_partitions::{Cursor, Request, Topic};
+    let secured = Secured::start(1, &[]);
+    secured.operator().create(&["a", "b-hidden", "c", "d-hidden"]).await.unwrap();
+    let rules = ["a", "c"].map(|name| rule(ResourceType::Topic, name, Operation::Describe));
+    let mut client = secured.kafka(0, secured.user("ann", &rules).await).await;
+
+    let mut request = Request { response_partition_limit: 1, ..Default::default() };
+    for (name, next) in [("a", Some("c")), ("c", None)] {
+        let response = client.ask(0, &request).await;
+        assert_eq!(Vec::from_iter(response.topics.iter().map(|topic| topic.name.as_deref())), [Some(name)]);
+        assert_eq!(response.topics[0].topic_authorized_operations, 1 << Operation::Describe as i32);
+        assert_eq!(response.next_cursor.as_ref().map(|cursor| &*cursor.topic_name), next);
+        request.cursor = response.next_cursor;
+    }
+    request.cursor = Some(Cursor { topic_name: "d-hidden".into(), partition_index: 0 });
+    assert_eq!(client.ask(0, &request).await.topics, []);
+
+    let topics = ["b-hidden", "b-missing"].map(|name| Topic { name: name.into() }).into();
+    let results = client.ask(0, &Request { topics, ..Default::default() }).await.topics;
+    assert_eq!(results.len(), 2);
+    for result in results {
+        assert_eq!(result.error_code, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        assert!(result.topic_id.is_nil() && result.partitions.is_empty());
+    }
 }

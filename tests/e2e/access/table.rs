@@ -321,12 +321,14 @@ fn kafka_on_topics() -> Vec<KafkaCall> {
         with!(create_topics::Topic { name: TOPIC }),
         with!(create_partitions::Topic { name: TOPIC, count: 2 }),
     );
+    let paged = with!(describe_topic_partitions::Topic { name: TOPIC });
     let trimmed = with!(delete_records::Topic { name: TOPIC, partitions: one() });
     vec![
         ask(9, &write, produce_request(TOPIC, -1, &[(0, record())])),
         ask(4, &write, init_producer_id::Request::default()),
         ask(12, &[on_topic(Read)], fetch_request(TOPIC, 0, 0, 0)),
         ask(9, &describe, metadata::Request { topics: None, ..Default::default() }),
+        ask(0, &describe, with!(describe_topic_partitions::Request { topics: [paged] })),
         ask(
             7,
             &describe,

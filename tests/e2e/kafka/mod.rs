@@ -28,6 +28,7 @@ mod share_groups;
 mod static_members;
 mod stored;
 mod timestamps;
+mod topic_partitions;
 mod topics;
 mod transactions;
 mod weak_acks;

@@ -5,7 +5,7 @@ use caudal_broker::limits::INCOMPLETE_BYTES_TOGETHER;
 use caudal_harness::suite::size;
 use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
-use caudal_kafka::messages::{api_versions, heartbeat, list_offsets, produce};
+use caudal_kafka::messages::{api_versions, describe_topic_partitions, heartbeat, list_offsets, produce};
 use caudal_tests::api::{NO_STALL_TIMEOUT, Stage};
 use caudal_tests::beside::Beside;
 use caudal_tests::http::scrape;
@@ -47,6 +47,10 @@ async fn a_topic_that_is_named_often_is_told_of_once() {
     let mut client = Client::connect(&stage.broker).await;
     let told = client.topics(&["wide"; 50_000], false).await.topics;
     assert_eq!((told.len(), told[0].partitions.len()), (1, 100));
+    let topics = vec![describe_topic_partitions::Topic { name: "wide".into() }; 50_000];
+    let page =
+        client.ask(0, &describe_topic_partitions::Request { topics, ..Default::default() }).await.topics;
+    assert_eq!((page.len(), page[0].partitions.len()), (1, 100));
     beside.end(300 << 20).await;
     assert!(peak(&stage) < 500 << 20, "{}", peak(&stage));
 }

@@ -37,6 +37,7 @@ mod share;
 mod table;
 mod throttle;
 mod topic_lookup;
+mod topic_partitions;
 mod topics;
 mod transactions;
 

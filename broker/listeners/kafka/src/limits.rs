@@ -54,6 +54,9 @@ pub(super) const FETCH_THROTTLE_MS_MAX: u64 = 10_000;
 /// How far a user may be above a quota before a new connection no longer gets a request through.
 pub(super) const QUOTA_DEBT_MS_MAX: u64 = 30_000;
 
+/// Partitions in one `DescribeTopicPartitions` response: Kafka's default for `max.request.partition.size.limit`.
+pub(super) const DESCRIBED_PARTITIONS_MAX: usize = 2000;
+
 /// Characters of a client's name that are kept.
 pub(super) const CLIENT_CHARS_MAX: usize = 100;
 

@@ -120,7 +120,8 @@ async fn these(
     topics
 }
 
-fn unknown(refusal: &Refusal, doubt: bool) -> ErrorCode {
+/// The error code for a topic that was not found. `doubt`: the controller has not confirmed that it is missing.
+pub(super) fn unknown(refusal: &Refusal, doubt: bool) -> ErrorCode {
     match refusal {
         Refusal::LeaderNotReady | Refusal::CutOff => ErrorCode::LEADER_NOT_AVAILABLE,
         Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. } if doubt => {
@@ -183,7 +184,7 @@ async fn known(
     }
 }
 
-fn partition(
+pub(super) fn partition(
     kafka: &Kafka,
     brokers: &[NodeEndpoint],
     id: PartitionId,

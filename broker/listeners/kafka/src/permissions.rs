@@ -18,7 +18,9 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
         Api::Fetch | Api::DescribeProducers => Needs::Topic(Read),
         Api::Produce | Api::AddPartitionsToTxn => Needs::Topic(Write),
         Api::InitProducerId => Needs::Producer,
-        Api::Metadata | Api::ListOffsets | Api::OffsetForLeaderEpoch => Needs::Topic(Describe),
+        Api::Metadata | Api::DescribeTopicPartitions | Api::ListOffsets | Api::OffsetForLeaderEpoch => {
+            Needs::Topic(Describe)
+        }
         Api::CreateTopics => Needs::Topic(Create),
         Api::CreatePartitions => Needs::Topic(Alter),
         Api::DeleteTopics | Api::DeleteRecords => Needs::Topic(Delete),

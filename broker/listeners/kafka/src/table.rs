@@ -11,7 +11,8 @@ use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 use super::limits::{CLIENT_CHARS_MAX, REDUCED_FETCH_BYTES};
 use super::throttle::Throttle;
 use super::{
-    Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, share, topics, transactions,
+    Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, share, topic_partitions,
+    topics, transactions,
 };
 
 /// A response with its throttle time, if it has that field.
@@ -123,6 +124,7 @@ offered! {
     ListConfigResources          0..=1, admin::configs::list;
     DescribeLogDirs              1..=5, admin::log_dirs::describe;
     DescribeCluster              0..=2, admin::cluster::describe;
+    DescribeTopicPartitions      0..=0, topic_partitions::describe;
     DescribeQuorum               0..=2, admin::cluster::describe_quorum;
     ElectLeaders                 0..=2, admin::elections::elect;
     AlterPartitionReassignments  0..=1, admin::reassignments::alter;

@@ -37,6 +37,7 @@ def topic_requests(s):
     s.at_least(Metadata=8, CreateTopics=5)
     for topic in ("t", "missing"):
         s.check(f"Metadata of {topic}", calls.metadata(s, topic, includeTopicAuthorizedOperations=True))
+        s.check(f"DescribeTopicPartitions of {topic}", s.call("DescribeTopicPartitions", topics=[dict(name=s.name(topic))]))
         s.check(f"Produce to {topic}", calls.produce(s, topic, batch([s.now]), version=12))
         s.check(f"Fetch from {topic}", calls.fetch(s, topic, {0: 0}, version=12))
         s.check(f"ListOffsets of {topic}", calls.list_offsets(s, topic, LATEST))

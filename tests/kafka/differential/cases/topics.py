@@ -113,6 +113,25 @@ def topic_metadata(s):
     s.check("created on demand", metadata(s, "new"))
 
 
+@case("admin", "DescribeTopicPartitions")
+def topic_pages(s):
+    create(s, "a", 3)
+    create(s, "c", 2)
+
+    def describe(*topics, limit=2000, cursor=None):
+        cursor = cursor and dict(topicName=s.name(cursor[0]), partitionIndex=cursor[1])
+        return s.call("DescribeTopicPartitions", topics=[dict(name=s.name(topic)) for topic in topics], responsePartitionLimit=limit, cursor=cursor)
+
+    for limit in (-1, 0, 1, 3, 4, 5, 2**31 - 1):
+        s.check(f"limit {limit}", describe("c", "a", limit=limit))
+    for cursor in (("a", 1), ("a", 3), ("a", 9), ("a", -1), ("b", 0), ("c", 1)):
+        s.check(f"cursor {cursor}", describe("a", "c", limit=3, cursor=cursor))
+    s.check("named twice", describe("a", "a"))
+    s.check("unknown", describe("a", "b", "c"))
+    s.check("unknown, after a full page", describe("a", "b", "c", limit=3))
+    s.check("invalid name", describe("not valid"))
+
+
 @case("admin", "CreatePartitions")
 def partition_growth(s):
     create(s, "t", 2)
