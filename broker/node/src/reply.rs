@@ -81,6 +81,9 @@ pub struct Published {
     pub last_stable: Offset,
     /// The offset after the committed records. Only with paced syncs can it be below the high watermark.
     pub committed: Offset,
+    /// The offset up to which other replicas may have served records. It is above the high watermark while the followers have
+    /// committed records that their leader has not written.
+    pub served_end: Offset,
     /// The first offset that readers may see.
     pub log_start: Offset,
     /// This replica has applied everything that was committed when it opened.

@@ -40,6 +40,7 @@ pub struct PartitionView {
     pub traffic: Arc<Traffic>,
     high_watermark: AtomicI64,
     last_stable: AtomicI64,
+    served_end: AtomicI64,
     log_start: AtomicI64,
     gone: AtomicBool,
     state: ArcSwap<PartitionState>,
@@ -81,6 +82,7 @@ impl PartitionView {
             traffic,
             high_watermark: AtomicI64::new(0),
             last_stable: AtomicI64::new(0),
+            served_end: AtomicI64::new(0),
             log_start: AtomicI64::new(0),
             gone: AtomicBool::new(false),
             state: ArcSwap::from_pointee(state),
@@ -104,6 +106,11 @@ impl PartitionView {
     /// The first offset that readers of committed transactions may not see. Read it before the high watermark.
     pub fn last_stable(&self) -> Offset {
         Offset(self.last_stable.load(Ordering::SeqCst))
+    }
+
+    /// See [`Published::served_end`]. To compare it with the high watermark, read it first.
+    pub fn served_end(&self) -> Offset {
+        Offset(self.served_end.load(Ordering::SeqCst))
     }
 
     /// The first offset that a reader with this visibility may not see.
@@ -185,6 +192,7 @@ impl PartitionView {
         self.log_start.store(view.log_start.0, Ordering::SeqCst);
         self.high_watermark.store(view.high_watermark.0, Ordering::SeqCst);
         self.last_stable.store(view.last_stable.0, Ordering::SeqCst);
+        self.served_end.store(view.served_end.0, Ordering::SeqCst);
         let changed = **self.state.load() != state;
         if changed {
             self.state.store(Arc::new(state));

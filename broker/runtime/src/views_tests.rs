@@ -20,6 +20,7 @@ fn view() -> Arc<PartitionView> {
 fn published(high_watermark: i64) -> Published {
     Published {
         committed: Offset(high_watermark),
+        served_end: Offset(high_watermark),
         last_stable: Offset(high_watermark),
         leader: Some(NodeId(1)),
         epoch: Term(6),

@@ -9,6 +9,7 @@ mod isolation;
 mod metadata;
 mod share_groups;
 mod slow_clients;
+mod stalled_leader;
 mod timeouts;
 mod topics;
 mod transactions;

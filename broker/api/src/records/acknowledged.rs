@@ -16,7 +16,8 @@ impl RequestContext {
     /// [`ACKNOWLEDGED_WAIT_MS`] in all. Later writes are not waited for.
     pub async fn wait_for_acknowledged(&self, partitions: impl IntoIterator<Item = PartitionHandle>) {
         let behind = partitions.into_iter().filter_map(|PartitionHandle(view)| {
-            let written = view.reader()?.written_end();
+            // If this leader's write is stalled, only its followers have the newest acknowledged records.
+            let written = view.reader()?.written_end().max(view.served_end());
             (view.high_watermark() < written).then_some((view, written))
         });
         let behind: Vec<_> = behind.collect();

@@ -80,7 +80,9 @@ pub(crate) fn readable(
     let (end, log_start, high_watermark) =
         (view.visible_end(visibility), view.log_start(), view.high_watermark());
     // A leader acknowledges records with `acks=leader` before readers may see them: a reader that follows such a receipt waits.
-    let is_past_end = offset > high_watermark && !(state.ready && offset <= reader.written_end());
+    // So does one that another replica has served beyond this leader's stalled write.
+    let will_arrive = || state.ready && offset <= reader.written_end().max(view.served_end());
+    let is_past_end = offset > high_watermark && !will_arrive();
     if offset < log_start || is_past_end {
         return Err(Refusal::OffsetOutOfRange { offset, log_start, high_watermark });
     }
@@ -92,7 +94,7 @@ impl RequestContext {
     /// the client knows it. `None` if `epoch` is newer than the current one.
     ///
     /// # Errors
-    /// Another broker leads, the client has another leader epoch, or the log cannot be read.
+    /// Another broker leads, the client has another leader epoch, or the log cannot be read or lacks committed records.
     pub async fn end_of_epoch(
         &self,
         PartitionHandle(view): &PartitionHandle,
@@ -105,7 +107,12 @@ impl RequestContext {
         if !serves {
             return Err(Refusal::LeaderNotReady);
         }
+        let served_end = view.served_end();
         let (current, end) = (locate::epoch(state.epoch), view.high_watermark());
+        // While this leader's write is stalled, a consumer would conclude that records which it has read were truncated.
+        if end < served_end {
+            return Err(Refusal::LeaderNotReady);
+        }
         let asked = match u64::try_from(epoch) {
             Ok(asked) if epoch < current => Term(asked),
             Ok(_) if epoch == current => return Ok(Some((epoch, end))),

@@ -42,6 +42,7 @@ impl Partition {
             high_watermark,
             last_stable: before.map(|view| view.last_stable).unwrap_or_default(),
             committed: before.map(|view| view.committed).unwrap_or_default(),
+            served_end: before.map(|view| view.served_end).unwrap_or_default(),
             log_start,
             replicas,
             closed: None,
@@ -55,6 +56,7 @@ impl Partition {
                         (left.log_start, left.next_offset, left.term);
                     // A committed read stops by itself at a transaction without a marker.
                     (view.committed, view.last_stable) = (left.next_offset, left.next_offset);
+                    view.served_end = left.next_offset;
                 }
             }
             ReplicaState::OpenReplica(live) => {
@@ -73,6 +75,10 @@ impl Partition {
                 view.leader = if live.replica.is_leader() { node } else { leader };
                 view.epoch = live.replica.term();
                 view.high_watermark = live.high_watermark.offset().max(high_watermark);
+                view.served_end = view.served_end.max(view.high_watermark);
+                if view.ready {
+                    view.served_end = view.served_end.max(live.replica.offset_after(live.replica.commit()));
+                }
                 view.log_start = live.log_start.offset().max(log_start);
                 let stable = live
                     .producers

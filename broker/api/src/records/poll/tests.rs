@@ -22,6 +22,7 @@ fn leading() -> Published {
         high_watermark: Offset(0),
         last_stable: Offset(0),
         committed: Offset(0),
+        served_end: Offset(0),
         log_start: Offset(0),
         current: true,
         replicas: Arc::from([]),
