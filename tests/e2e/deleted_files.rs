@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use caudal_broker::limits::PATH_CHECK_SHARDS_MAX;
 use caudal_harness::Fixture;
 use caudal_tests::deleted_files::{segment, survives, wait_for};
 
@@ -16,6 +17,18 @@ fn records_survive_when_the_partition_directory_is_moved_away() {
         let partition = segment(broker).ancestors().nth(2).unwrap().to_owned();
         fs::rename(partition, broker.data().with_extension("moved")).unwrap();
     });
+}
+
+#[test]
+fn a_journaled_write_is_checked_by_the_disk_thread_or_by_one_of_many_shards() {
+    for shards in [PATH_CHECK_SHARDS_MAX, PATH_CHECK_SHARDS_MAX + 1] {
+        let broker = Fixture::new().setting(format!("shards={shards}")).topic("t -p 1").broker();
+        broker.input("before\n").ok("produce t");
+        let segment = segment(&broker);
+        fs::remove_file(&segment).unwrap();
+        broker.input("after\n").ok("produce t");
+        assert!(segment.exists(), "with {shards} shards");
+    }
 }
 
 #[test]

@@ -72,22 +72,24 @@ pub struct SyncFile {
     pub(crate) copy: Option<SegmentWrite>,
     /// Whether a sync has failed. Locked during each: the kernel reports an error once, and a checkpoint also syncs the file.
     pub(crate) failed: Arc<Mutex<bool>>,
+    /// The file was still at its path after the journal had made its writes durable.
+    pub(crate) was_in_place: bool,
 }
 
 impl SyncFile {
     pub(crate) fn new(partition: PartitionId, file: Arc<dyn File>) -> SyncFile {
-        SyncFile { partition, file, bytes: 0, copy: None, failed: Arc::default() }
+        SyncFile { partition, file, bytes: 0, copy: None, failed: Arc::default(), was_in_place: false }
     }
 
     /// The same file, for a sync that the journal cannot replace.
     pub fn without_copy(&self) -> SyncFile {
-        SyncFile { copy: None, ..self.clone() }
+        SyncFile { copy: None, was_in_place: false, ..self.clone() }
     }
 
     /// Whether another program has deleted, renamed or replaced the file. Then nothing in it may be acknowledged until a round
     /// has restored it.
     pub fn is_missing(&self) -> bool {
-        matches!(self.file.location(), Location::Missing(_))
+        !self.was_in_place && matches!(self.file.location(), Location::Missing(_))
     }
 
     pub(crate) fn sync(&self) -> Result<(), Fatal> {
@@ -239,6 +241,15 @@ pub struct Committed {
     pub journaled: Vec<SyncFile>,
     /// Segments whose writes are **not** durable. The caller must sync them, and then check the same.
     pub declined: Vec<SyncFile>,
+}
+
+impl Committed {
+    /// Looks up the paths of the journaled segments now, so that [`SyncFile::is_missing`] need not.
+    pub fn check_paths(&mut self) {
+        for sync in &mut self.journaled {
+            sync.was_in_place = !sync.is_missing();
+        }
+    }
 }
 
 /// The result of a round with its jobs. There is none if the round failed: then the process stops.

@@ -30,7 +30,8 @@ use super::mailbox::{Mail, Mailbox};
 use super::meters::Meters;
 use super::shard::{DirectSync, DirectSyncDone};
 use crate::limits::{
-    JOURNAL_LIVE_LOOK_MS, JOURNAL_LOOK_MS, ROOM_WAIT_MS, ROUND_GATHERING_MICROS_MAX, ROUND_GATHERING_PART,
+    JOURNAL_LIVE_LOOK_MS, JOURNAL_LOOK_MS, PATH_CHECK_SHARDS_MAX, ROOM_WAIT_MS, ROUND_GATHERING_MICROS_MAX,
+    ROUND_GATHERING_PART,
 };
 
 /// The end of work that ran alongside the rounds.
@@ -189,7 +190,10 @@ impl DiskThread {
         let has_journaled = results.iter().any(|result| !result.journaled.is_empty());
         let has_declined = results.iter().any(|result| !result.declined.is_empty());
         self.rounds.expect(&shards);
-        for (shard, result) in shards.into_iter().zip(results) {
+        for (shard, mut result) in shards.into_iter().zip(results) {
+            if self.done.len() <= PATH_CHECK_SHARDS_MAX {
+                result.check_paths();
+            }
             // A shard that has exited needs no response.
             let _ = self.done[shard.0 as usize].try_send(result);
         }

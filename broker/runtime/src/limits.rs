@@ -291,6 +291,10 @@ pub const WRITE_WINDOW_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(16 <<
 /// many writes to direct syncs that the rounds stay slow for seconds.
 pub const JOURNAL_WINDOW_PART: u64 = 2;
 
+/// For up to this many shards, the disk thread checks that journaled segments are still in place, which leaves them more time.
+/// More shards would saturate it, so they check their own.
+pub const PATH_CHECK_SHARDS_MAX: usize = 4;
+
 /// A round counts as delayed by other writes if it takes twice as long as the fastest recent one, and this much longer.
 pub const ROUND_DELAY_MICROS: u64 = 2_000;
 

@@ -60,7 +60,7 @@ impl Log {
     pub(super) fn sync_file(&self) -> SyncFile {
         let (file, failed) = (self.active.file.clone(), self.active.sync_failed.clone());
         let bytes = self.small_syncs.unplanned_bytes();
-        SyncFile { partition: self.partition, file, bytes, copy: None, failed }
+        SyncFile { partition: self.partition, file, bytes, copy: None, failed, was_in_place: false }
     }
 
     /// Adds the sync of the active segment to a round, with a copy of the unsynced bytes if that can stand for them.

@@ -153,8 +153,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Checks a journaled segment before its writes are acknowledged. If it is missing, the next round restores it. Each shard
-    /// does this itself, because the one disk thread would spend most of its time on it.
+    /// Checks a journaled segment before its writes are acknowledged. If it is missing, the next round restores it.
     fn is_in_place(&mut self, sync: &SyncFile) -> bool {
         let Some(open) = self.logs.get_mut(&sync.partition) else { return true };
         open.log.note_journaled();
