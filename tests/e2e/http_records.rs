@@ -105,6 +105,7 @@ fn an_invalid_request_gets_a_client_error_and_writes_nothing() {
         ("t", JSON, Some(&*huge), 400, "exceeds the limit"),
         ("t?key_field=id", JSON, Some(r#"[{"id": 1}, {}]"#), 400, "records[1]"),
         (&shared_key, LINES, Some(&*many), 400, "several requests"),
+        ("t", LINES, Some("{}{}"), 400, "--data-binary"),
         ("t?headers=x-event,Authorization", JSON, Some("1"), 400, "never stored"),
         ("t?headers=x-gitlab-token", JSON, Some("1"), 400, "never stored"),
         ("t?keyfield=id", JSON, Some("1"), 400, "key_field"),

@@ -306,9 +306,10 @@ fn an_event_that_cannot_be_stored_fails_and_is_reported_until_one_succeeds() {
     );
 
     sender.deliver("github", SECRET, &" ".repeat(2001)).assert(400, "max.message.bytes");
-    sender.deliver("stripe", SECRET, r#"{"id": 7}"#).assert(400, "no id");
+    sender.deliver("stripe", SECRET, r#"{"id": 7}"#).assert(400, "JSON field");
     let signed = sender.signed("github", SECRET, 0, EVENT);
-    post(&signed.with("x-github-delivery", &"x".repeat(257)), "github", EVENT).assert(400, "no id");
+    post(&signed.with("x-github-delivery", &"x".repeat(257)), "github", EVENT)
+        .assert(400, "x-github-delivery");
     post(&signed.with("content-encoding", "gzip"), "github", EVENT).assert(400, "compressed");
     sender.deliver("github", SECRET, "{}").assert(400, "SCHEMA_VIOLATION");
     // A stranger neither clears the warning nor replaces it.

@@ -208,8 +208,9 @@ impl SignedDelivery {
         }
         let topic = context.find_topic(topic_ref(&endpoint.config.topic)).await?;
         let Some(id) = event.id else {
+            let source = endpoint.scheme.id;
             let why =
-                format!("it has no id, or one that is not text of at most {WEBHOOK_TEXT_BYTES_MAX} bytes");
+                format!("it has no id: {source} must be text of at most {WEBHOOK_TEXT_BYTES_MAX} bytes");
             return Err(invalid("event", why));
         };
         let mut headers =

@@ -33,20 +33,30 @@ pub(super) struct Scheme {
     /// The signed text is `[ID.][TIMESTAMP.]BODY`. Without a timestamp, a signature does not expire.
     signs_id: bool,
     timestamp: Option<Source>,
-    id: Source,
+    pub(super) id: Source,
     /// Further record headers, which are omitted if the delivery lacks them.
     details: &'static [(&'static str, Source)],
 }
 
 /// Where a delivery has a value.
 #[derive(Clone, Copy)]
-enum Source {
+pub(super) enum Source {
     /// In the first of these headers that is present.
     Header(&'static [&'static str]),
     /// In the item of the signature's header that has this prefix.
     Item(&'static str),
     /// In a string at the top level of a JSON body.
     Field(&'static str),
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Source::Header(names) => write!(f, "the header {}", names.join(" or ")),
+            Source::Item(prefix) => write!(f, "the signature's item {prefix}"),
+            Source::Field(name) => write!(f, "the JSON field {name:?}"),
+        }
+    }
 }
 
 pub(super) static SCHEMES: [Scheme; 4] = [

@@ -42,8 +42,12 @@ fn split_lines(body: &[u8], text: &str) -> Result<Vec<Range<u32>>, String> {
         if documents.len() == DOCUMENTS_MAX {
             return Err(too_large());
         }
-        let document =
-            serde_json::from_str(line).map_err(|error| format!("line {number} is not JSON: {error}"))?;
+        let document = serde_json::from_str(line).map_err(|error| {
+            let has_lost_newlines = number == 1 && line.len() == text.len() && line.contains("}{");
+            let hint =
+                if has_lost_newlines { "; curl -d removes newlines, so use --data-binary" } else { "" };
+            format!("line {number} is not JSON: {error}{hint}")
+        })?;
         documents.push(range_of(document, body));
     }
     Ok(documents)
