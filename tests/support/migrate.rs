@@ -10,6 +10,18 @@ use serde_json::Value;
 use crate::outcome::Outcome;
 use crate::sdk;
 
+/// A secured source with the user `migration`, and the flags that name it.
+pub fn secured_source() -> (Broker, String) {
+    let listener = ["kafka.listen=127.0.0.1:0", "kafka.sasl_plaintext=127.0.0.1:0"];
+    let source = Fixture::new().secured().settings(&listener).broker();
+    source.input("a-test-password").ok("user create migration --password-stdin");
+    let properties = source.path("client.properties");
+    let login = "sasl.mechanism=SCRAM-SHA-512\nsasl.username=migration\nsasl.password=a-test-password\n";
+    std::fs::write(&properties, format!("security.protocol=SASL_PLAINTEXT\n{login}")).unwrap();
+    let from = format!("--from {} --source-config {}", source.ready("kafka").unwrap(), properties.display());
+    (source, from)
+}
+
 /// A source and a target.
 pub struct Sites {
     pub source: Broker,

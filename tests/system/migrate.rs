@@ -1,5 +1,6 @@
 //! `caudal migrate` over time: followers, standbys, and cutovers that wait.
 
+mod acl_limits;
 mod bad_input;
 mod cutover;
 mod following;

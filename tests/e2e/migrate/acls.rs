@@ -1,26 +1,13 @@
 //! `caudal migrate acls`, with a secured Caudal broker as the source.
 
-use caudal_broker::state::limits::{RULES_MAX, RULES_PER_REQUEST_MAX};
-use caudal_client::{Operation, Resource, Rule};
 use caudal_harness::{Broker, Fixture};
+use caudal_tests::migrate::secured_source;
 use caudal_tests::outcome::Outcome;
 
 fn acls(broker: &Broker) -> Vec<serde_json::Value> {
     let mut all = broker.json("access list")["rules"].as_array().unwrap().clone();
     all.retain(|acl| acl["user"] != "migration");
     all
-}
-
-/// A source with the user `migration`, and the flags that name it.
-fn secured_source() -> (Broker, String) {
-    let listener = ["kafka.listen=127.0.0.1:0", "kafka.sasl_plaintext=127.0.0.1:0"];
-    let source = Fixture::new().secured().settings(&listener).broker();
-    source.input("a-test-password").ok("user create migration --password-stdin");
-    let properties = source.path("client.properties");
-    let login = "sasl.mechanism=SCRAM-SHA-512\nsasl.username=migration\nsasl.password=a-test-password\n";
-    std::fs::write(&properties, format!("security.protocol=SASL_PLAINTEXT\n{login}")).unwrap();
-    let from = format!("--from {} --source-config {}", source.ready("kafka").unwrap(), properties.display());
-    (source, from)
 }
 
 #[test]
@@ -70,28 +57,6 @@ fn acls_are_added_once_and_nothing_is_removed() {
     );
     again.assert_fails(4, "1 grant cannot be copied");
     assert_eq!(acls(&target), before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_copied_if_the_target_would_exceed_its_limit_of_acls() {
-    let (source, from) = secured_source();
-    source.ok("access allow migration describe --cluster");
-    source.ok("access allow migration read orders");
-    let target = Fixture::new().secured().broker();
-    let admin = caudal_tests::sdk::connect(&target).await.admin();
-    let rule = |n| Rule::allow("*", Operation::Describe, Resource::Topic, format!("t{n}").as_str());
-    let rules: Vec<Rule> = (1..RULES_MAX).map(rule).collect();
-    for chunk in rules.chunks(RULES_PER_REQUEST_MAX) {
-        admin.alter_rules(&[], chunk).await.unwrap();
-    }
-    for flags in ["--dry-run", ""] {
-        let rejected = target.run(format!("migrate acls {from} {flags}"));
-        rejected.assert_fails(1, "would have 50001 ACLs, and the limit is 50000");
-    }
-    assert!(admin.list_users().await.unwrap().is_empty());
-
-    admin.alter_rules(&rules[..1], &[]).await.unwrap();
-    assert!(target.ok(format!("migrate acls {from}")).contains("added 2 ACLs and 1 user"));
 }
 
 #[test]
