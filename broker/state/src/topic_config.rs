@@ -291,7 +291,7 @@ fn with_unit(name: &str, value: &str) -> &'static str {
     match name.rsplit('.').next() {
         _ if value.trim().parse::<i64>().is_ok() => "",
         Some("ms") => " (`caudal` also accepts 500ms, 12h, 7d)",
-        Some("bytes") => " (`caudal` also accepts 64MiB, 10GiB)",
+        Some("bytes") => " (`caudal` also accepts 100KB, 8MiB, 10GiB)",
         _ => "",
     }
 }
