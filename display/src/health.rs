@@ -114,7 +114,7 @@ pub fn single_replicas(nodes: &[v1::NodeDescription], partitions: &[v1::Partitio
         }
     }
     let text = "with one replica, records are unavailable while their broker is down, and are lost with its disk: to add \
-                replicas, run `caudal topic replicate`";
+                replicas, run `caudal topic replicate TOPIC`";
     topics.into_iter().map(|topic| warning(SINGLE_REPLICA, topic.clone(), text)).collect()
 }
 
