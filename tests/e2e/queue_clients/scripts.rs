@@ -55,7 +55,7 @@ fn a_worker_stops_for_a_missing_command_and_finishes_its_command_after_a_signal(
     let broker = start("");
     broker.input("a\nb\n").ok("produce tasks");
     assert!(
-        broker.fails("consume --queue jobs --exec ./no-such-script", 1).contains("cannot run the command")
+        broker.fails("consume --queue jobs -e --exec ./no-such-script", 1).contains("cannot run the command")
     );
     broker.fails(("consume --queue jobs --exec", ["if then"]), 2);
     let attempt = "echo $CAUDAL_RECORD_DELIVERY_COUNT; exit 127";
