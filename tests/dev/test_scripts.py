@@ -18,6 +18,7 @@ FAILURES = {
 @pytest.mark.parametrize("name", FAILURES)
 def test_the_reason_has_the_exit_code_and_the_error(caudal, name):
     command, reason = FAILURES[name]
+    name = f"script-{name}"
     caudal("topic", "create", f"{name}-tasks", f"{name}-failed")
     caudal("queue", "create", name, "--topic", f"{name}-tasks", "--dead-letter-topic", f"{name}-failed", "--max-attempts", "1")
     caudal("produce", f"{name}-tasks", stdin="job\n")
