@@ -95,8 +95,8 @@ impl Log {
         if let Some(before) = &self.producers_before {
             if !self.writes_producers() && !before.refused_ms.is_some_and(|at_ms| is_too_soon(at_ms, now_ms))
             {
-                let (partition, start, producers) = (self.partition, self.start, before.producers.clone());
-                round.jobs.push(Job::Producers { partition, start, producers });
+                let producers = before.producers.clone();
+                round.jobs.push(Job::Producers { partition: self.partition, start: self.start, producers });
                 self.await_job(PlannedJob::Producers { first: self.start.first_index }, now_ms);
             }
         } else if self.start_changed {

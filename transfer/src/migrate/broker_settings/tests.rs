@@ -50,7 +50,9 @@ fn the_defaults_of_kafka_2_differ_only_in_the_limit_of_timestamps() {
 
 #[test]
 fn the_retention_in_the_finest_unit_applies() {
-    let (ms, minutes, hours) = ("log.retention.ms", "log.retention.minutes", "log.retention.hours");
+    let ms = "log.retention.ms";
+    let minutes = "log.retention.minutes";
+    let hours = "log.retention.hours";
     assert_eq!(advice(&[(ms, HIDDEN), (minutes, HIDDEN), (hours, "2")]), ["set topic.retention.ms=7200000"]);
     assert_eq!(advice(&[(ms, HIDDEN), (minutes, "3"), (hours, "2")]), ["set topic.retention.ms=180000"]);
     assert_eq!(advice(&[(hours, "-1")]), ["set topic.retention.ms=-1"]);
