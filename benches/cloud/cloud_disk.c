@@ -3,8 +3,9 @@
 //   cloud_disk IMAGE VOLUME_GIB PREPARED_MIB
 //
 // Every read and write has a latency, and counts against limits of operations and bandwidth. Requests overlap, and start in the order
-// of their arrival. Each line "LATENCY_US IOPS MB_PER_S" of the input sets the limits. The program prints "ready" when IMAGE is mounted,
-// and exits when its input ends. Only written parts of the volume take memory, of which PREPARED_MIB are touched in advance.
+// of their arrival. Each line "LATENCY_US IOPS MB_PER_S" of the input sets the limits; with 0 IOPS, no request completes until the
+// next line. The program prints "ready" when IMAGE is mounted, and exits when its input ends. Only written parts of the volume take
+// memory, of which PREPARED_MIB are touched in advance.
 #include "model.h"
 
 #include <assert.h>
@@ -27,7 +28,7 @@ typedef struct {
     int is_write;
 } Pending;
 
-static int fuse;
+static int fuse, is_frozen;
 static double latency, operations_per_second = 1e9, bytes_per_second = 1e12;
 
 // A ring of the requests that await their response, oldest first.
@@ -173,20 +174,29 @@ static void handle(const struct fuse_in_header *request) {
 
 // Returns 0 at the end of the input.
 static int read_limits(void) {
-    double microseconds, megabytes_per_second;
-    if (scanf("%lf %lf %lf", &microseconds, &operations_per_second, &megabytes_per_second) != 3) return 0;
-    latency = microseconds / 1e6;
-    bytes_per_second = megabytes_per_second * 1e6;
+    double microseconds, iops, megabytes_per_second;
+    if (scanf("%lf %lf %lf", &microseconds, &iops, &megabytes_per_second) != 3) return 0;
+    is_frozen = iops == 0;
+    if (!is_frozen) {
+        latency = microseconds / 1e6;
+        operations_per_second = iops;
+        bytes_per_second = megabytes_per_second * 1e6;
+    }
     announce("set");
     return 1;
+}
+
+// When the oldest request is to be completed. If there is none to complete, that is the time of the next check.
+static double next_due(void) {
+    return is_frozen || pending_head == pending_tail ? now() + 1 : pending[pending_head % PENDING_MAX].due;
 }
 
 static void serve(void) {
     static _Alignas(8) char request[REQUEST_BYTES + 4096];
     for (;;) {
-        while (pending_head != pending_tail && pending[pending_head % PENDING_MAX].due <= now()) complete(&pending[pending_head++ % PENDING_MAX]);
+        while (pending_head != pending_tail && !is_frozen && next_due() <= now()) complete(&pending[pending_head++ % PENDING_MAX]);
         struct pollfd inputs[] = {{fuse, POLLIN}, {STDIN_FILENO, POLLIN}};
-        poll_until(inputs, 2, pending_head == pending_tail ? now() + 1 : pending[pending_head % PENDING_MAX].due);
+        poll_until(inputs, 2, next_due());
         if (inputs[1].revents && !read_limits()) return;
         if (!inputs[0].revents) continue;
         if (read(fuse, request, sizeof request) > 0) handle((void *)request);

@@ -22,13 +22,14 @@ FORMAT_COMMANDS = {"xfs": ("mkfs.xfs", "-q", "-K"), "ext4": ("mkfs.ext4", "-q", 
 class Limits(NamedTuple):
     latency_us: int
     iops: int
-    megabytes_per_second: int
+    megabytes_per_second: float
 
     def __str__(self) -> str:
         return f"{self.latency_us / 1000:g} ms, {self.iops:,} IOPS, {self.megabytes_per_second:,} MB/s"
 
 
 UNLIMITED = Limits(0, 10**9, 10**6)
+FROZEN = Limits(0, 0, 0)
 LOCAL = "local"
 MODELS = {"gp3": Limits(1000, 3000, 125), "slow": Limits(3000, 1000, 60), "fast": Limits(500, 16_000, 1000)}
 
