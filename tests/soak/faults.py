@@ -9,6 +9,7 @@ from collections import Counter
 from testbed import Broken, buckets
 from tests.faults import mixed_load, netcuts
 from tests.soak import log_load
+from tests.soak.degraded import DegradedFaults
 from tests.soak.site import DEAD_AFTER, LOCAL_RETENTION
 from tests.tiered import objects
 
@@ -26,16 +27,18 @@ def last_committed(paths):
 class Faults:
     """The first broker, the survivor, is never wiped or removed. Once `spares_survivor` is set, it and the copies are not killed."""
 
-    def __init__(self, site, seed, copies):
+    def __init__(self, site, seed, copies, wait_for_progress):
         self.site, self.cluster, self.rng, self.copies = site, site.cluster, random.Random(seed), copies
         self.survivor, self.spares_survivor, self.counts = site.cluster.brokers[0], False, Counter()
         # The original contents of the deleted objects, by name.
         self.deleted = {}
+        self.degraded = DegradedFaults(site, self.rng, wait_for_progress)
 
     def round(self):
         """Each kind of fault, in a random order. A round adds one broker to the four, and removes one."""
         kinds = [self.kill, self.kill, self.pause, self.pause, self.partition, self.partition, self.partition, self.absence]
         kinds += [self.wipe, self.add, self.remove, self.outage, self.delete_objects, self.kill_all, self.kill_copies]
+        kinds += self.degraded.kinds()
         return self.rng.sample(kinds, len(kinds))
 
     def inject(self, fault):
@@ -44,7 +47,8 @@ class Faults:
             return None
         self.counts[fault.__name__] += 1
         # Losing a second copy of the data before the first one is replaced would excuse a loss.
-        if fault in (self.wipe, self.remove, self.add, self.delete_objects, self.kill_copies):
+        # Likewise, a broker that half works may stop the clients only if another one has yet to recover.
+        if fault in (self.wipe, self.remove, self.add, self.delete_objects, self.kill_copies, *self.degraded.kinds()):
             self.cluster.wait_until_well()
         is_brief = fault in (self.kill, self.kill_all, self.pause, self.partition, self.wipe)
         state = self.site.gateway.state = self.rng.choice(OUTAGES) if is_brief and self.rng.random() < 0.3 else "up"

@@ -1,4 +1,4 @@
-"""A secured cluster grows from one broker and serves every kind of client at once, while its brokers, its network and its bucket fail.
+"""A secured cluster grows from one broker and serves every kind of client at once, while its brokers, disks, network and bucket fail.
 
 usage: tests/soak/run.sh MINUTES [SEED]
 
@@ -19,10 +19,11 @@ from collections import Counter
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+from benches.cloud import models
 from testbed import Broken, lifeline, wait_until
 from testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
-from tests.soak import copies, growth, log_load, planted, views
+from tests.soak import copies, growth, log_load, planted, slow_readers, views
 from tests.soak.checks import Checks
 from tests.soak.cloud_load import KinesisLoad, PubsubLoad
 from tests.soak.faults import Faults
@@ -42,10 +43,10 @@ class Soak:
         self.log, self.queue = log_load.LogLoad(site), QueueLoad(site)
         self.producers = [self.log, self.queue, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
         self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
-        self.topics = [*self.writes, log_load.TABLE, "__audit"]
+        self.topics = [*self.writes, log_load.TABLE, slow_readers.TOPIC, "__audit"]
         self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups)]
         self.readers, self.lake, self.standby, _ = self.copies
-        self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program])
+        self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program], self.wait_for_progress)
 
     def say(self, text):
         minutes, seconds = divmod(int(time.monotonic() - self.began), 60)
@@ -93,7 +94,10 @@ class Soak:
                     resources = self.site.stack.enter_context(closing(self.watch_resources()))
                 if happened := self.faults.inject(fault):
                     self.say(f"{happened}; last to resume: {self.wait_for_progress()}")
+                    self.site.check_memory()
             rounds += 1
+            for volume in self.site.volumes.values():
+                volume.release_free_space()
 
     def watch_resources(self):
         self.faults.spares_survivor = True
@@ -137,6 +141,7 @@ class Soak:
         resources = self.inject_faults(minutes)
         violations = list(self.healing_violations())
         self.say(f"the cluster is healthy after {dict(self.faults.counts)}")
+        self.say(f"the most memory that a broker had in a check was {self.site.memory_peak_mib} MiB")
         if resources:
             resources.close()
             resources.report()
@@ -166,6 +171,7 @@ class Soak:
 def main():
     if why := network.unusable():
         sys.exit(f"soak: {why}")
+    models.isolate_mounts()
     binary, minutes = os.path.abspath(sys.argv[1]), int(sys.argv[2])
     seed = int(sys.argv[3]) if len(sys.argv) > 3 else default_seed()
     directory = Path(tempfile.mkdtemp(prefix="caudal-soak-"))

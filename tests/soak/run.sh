@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Every feature at once on a secured cluster, under faults: see main.py. Needs root, and minio or micromamba to install it.
+# Every feature at once on a secured cluster, under faults: see main.py. Needs root, FUSE, mkfs.xfs, and minio or micromamba to install it.
 # usage: run.sh MINUTES [SEED]
 # CAUDAL_BIN, CAUDAL_LAKE_BIN and CHECK_HISTORY name binaries; without them, they are built.
 set -Eeuo pipefail

@@ -1,4 +1,4 @@
-"""The machines of a soak test: five hosts for a secured cluster, a bucket, and the credentials of one application."""
+"""The machines of a soak test: five hosts with volumes for a secured cluster, a bucket, and the credentials of one application."""
 
 import base64
 import json
@@ -13,14 +13,17 @@ from http.client import HTTPException
 from testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifeline
 from testbed.gateway import gateway
 from tests.faults import network
+from tests.soak import disks
 
 HOSTS, SEEDS = 5, 3
 SWITCH = f"{network.NET}.254"
 PORTS = {"grpc": 7171, "peer": 7172, "http": 7173, "registry": 7174, "kafka": 9092, "kinesis": 4567}
 USER, ADMIN, PASSWORD = "billing", "standby", "a dummy password"
 DEAD_AFTER, CACHE_MIB = 20, 32
+# The lowest value of `memory_bytes`.
+MEMORY_MIB = 256
 # A dozen programs share the cores, so no broker polls.
-SETTINGS = ("shards=2", "poll_us=0", f"remote.cache_bytes={CACHE_MIB << 20}")
+SETTINGS = ("shards=2", "poll_us=0", f"memory_bytes={MEMORY_MIB << 20}", f"remote.cache_bytes={CACHE_MIB << 20}")
 LOCAL_RETENTION = "local.retention.ms=30s"
 # The options of `caudal topic create`. These topics retain everything, but only their last seconds take disk space.
 TIERED = tuple(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", LOCAL_RETENTION))
@@ -67,6 +70,8 @@ class Site:
     def __init__(self, stack, binary, directory):
         self.stack, self.binary, self.directory, self.programs = stack, binary, directory, []
         self.hosts = stack.enter_context(network.Network(HOSTS)).hosts
+        self.volumes = stack.enter_context(disks.mounted(self.hosts, directory))
+        self.memory_peak_mib = 0
         self.bucket = stack.enter_context(buckets.minio(directory / "minio"))
         self.gateway = stack.enter_context(gateway(self.bucket.port, SWITCH))
         self.door, self.host_of = Remote(binary, self.addresses("grpc").split(",")[0]), {}
@@ -101,10 +106,20 @@ class Site:
         settings = [f"{name}.listen={host.address}:{port}" for name, port in PORTS.items()]
         settings += [*SETTINGS, *more, f"remote.url={self.bucket.url}/tiered", "remote.upload_interval=15s"]
         settings += [f"node.rack={rack_of(host)}", "kafka.follower_fetching=true"]
-        data = self.directory / f"broker{len(self.host_of) + 1}"
-        broker = Broker(self.binary, data, f"{data}.log", host.enter, settings)
+        name = f"broker{len(self.host_of) + 1}"
+        broker = Broker(self.binary, self.volumes[host].directory / name, self.directory / f"{name}.log", host.enter, settings)
         self.host_of[broker] = host
         return broker
+
+    def volume_of(self, broker):
+        return self.volumes[self.host_of[broker]]
+
+    def check_memory(self):
+        for broker in self.cluster.brokers:
+            used_mib = broker.memory_mib()
+            self.memory_peak_mib = max(self.memory_peak_mib, used_mib)
+            if used_mib > MEMORY_MIB:
+                raise Broken(f"broker {broker.node} uses {used_mib} MiB, although memory_bytes is {MEMORY_MIB} MiB")
 
     def other_cluster(self, name, *settings):
         """A new secured cluster of one broker, which no fault of the network reaches."""
