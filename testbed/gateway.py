@@ -1,4 +1,4 @@
-"""A loopback proxy in front of an object store, which adds latency and outages."""
+"""A loopback proxy in front of an object store, which adds outages."""
 
 import re
 import select
@@ -20,8 +20,6 @@ State = Literal["up", "closed", "hanging", "lossy"]
 class Gateway:
     port: int = 0
     state: State = "up"
-    # Seconds that are added to each request.
-    delay: float = 0
     # The paths of the PUT requests that the store has accepted.
     written: set[str] = field(default_factory=set)
 
@@ -46,7 +44,6 @@ class Gateway:
             else:
                 if is_new:
                     is_new, put = False, re.match(rb"PUT (\S+)", data)
-                    time.sleep(self.delay)
                 store.sendall(data)
 
 

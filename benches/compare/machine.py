@@ -73,23 +73,6 @@ def compiler_seconds(pids: Iterable[int]) -> float:
     return stat_seconds(compiler_threads(pids))
 
 
-def thread_seconds(pid: int, name: str) -> float:
-    """The processor time of the threads whose names begin with `name`, precise to the nanosecond."""
-    nanoseconds = 0
-    for thread in Path(f"/proc/{pid}/task").iterdir():
-        with contextlib.suppress(OSError):
-            if (thread / "comm").read_text().startswith(name):
-                nanoseconds += int((thread / "schedstat").read_text().split()[0])
-    return nanoseconds / 1e9
-
-
-def busy_cores(seconds: float) -> float:
-    """How many cores the machine uses during the next seconds."""
-    before = _busy_seconds()
-    time.sleep(seconds)
-    return (_busy_seconds() - before) / seconds
-
-
 def memory_bytes(pids: Iterable[int]) -> int:
     """RssAnon: the page cache does not count."""
     statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in pids)

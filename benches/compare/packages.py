@@ -36,7 +36,7 @@ def version(text: str) -> str:
 class Packages:
     """The programs in one folder. `versions` and `missing` say by system what is there, and why not."""
 
-    def __init__(self, folder: Path, only_kafka: bool = False, with_redis: bool = True) -> None:
+    def __init__(self, folder: Path, only_kafka: bool = False) -> None:
         self.folder = folder
         self.classpath = f"{folder}/classes:{folder}/jars/*"
         self.nats = folder / "nats-server"
@@ -48,7 +48,6 @@ class Packages:
         self.versions["Java"] = version(output("java", "--version"))
         if not only_kafka:
             self._optional("NATS", self._nats)
-        if with_redis and not only_kafka:
             self._optional("Redis", self._redis)
 
     def _optional(self, system: str, fetch: Callable[[], str]) -> None:

@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, catchup, commits, idle, partitions, producers, rebalance, removals, scrub, starts, takeover, tls, topics
+from benches.figures.measurements import blocks, idle, partitions, producers, starts, tls, topics
 from testbed import Broken, lifeline
 
 
@@ -18,16 +18,10 @@ class Measurement(Protocol):
 
 MEASUREMENTS: dict[str, Measurement] = {
     "blocks": blocks,
-    "catchup": catchup,
-    "commits": commits,
     "idle": idle,
     "partitions": partitions,
     "producers": producers,
-    "rebalance": rebalance,
-    "removals": removals,
-    "scrub": scrub,
     "starts": starts,
-    "takeover": takeover,
     "tls": tls,
     "topics": topics,
 }

@@ -1,7 +1,35 @@
 """What a listing moves between brokers."""
 
-from benches.pubsub.cost import TOPIC, bytes_between, connect, subscribe
+import re
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+from google.pubsub_v1 import PublisherClient, SubscriberClient
+
 from tests.pubsub.servers import running
+
+TOPIC = "projects/shop/topics/orders"
+
+
+def connect(broker):
+    channel = grpc.insecure_channel(broker.address)
+    publisher, subscriber = (kind(transport=kind.get_transport_class("grpc")(channel=channel)) for kind in (PublisherClient, SubscriberClient))
+    return publisher, subscriber
+
+
+def subscribe(subscriber, numbers, **fields):
+    """Each subscription selects the messages for its number."""
+    requests = [{"name": f"projects/shop/subscriptions/s{number:05}", "topic": TOPIC, "filter": f'attributes.to = "{number}"', **fields} for number in numbers]
+    with ThreadPoolExecutor(32) as pool:
+        return [created.name for created in pool.map(subscriber.create_subscription, requests)]
+
+
+def bytes_between(brokers):
+    """The bytes of the open TCP connections whose ends both belong to these brokers."""
+    lines = subprocess.check_output(["ss", "-HOtinp", "state", "established"], text=True).splitlines()
+    ends = {tuple(line.split()[2:4]): line for line in lines if any(f"pid={broker.process.pid}," in line for broker in brokers.brokers)}
+    return sum(int(count) for pair, line in ends.items() if pair[::-1] in ends for count in re.findall(r"bytes_received:(\d+)", line))
 
 
 def test_a_page_does_not_read_all_subscriptions(tmp_path):

@@ -28,7 +28,6 @@ const UNSAFE: &[(&str, &str)] = &[
 /// The only files that may read a clock, each with its reason.
 pub(crate) const CLOCKS: &[(&str, &str)] = &[
     ("benches/micro/balancer.rs", "the benchmark times single calls"),
-    ("benches/sessions/clock.rs", "the benchmark measures time"),
     (
         "broker/runtime/src/clock.rs",
         "the shell's clock: every decision gets its time from here, as an argument",

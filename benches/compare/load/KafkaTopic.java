@@ -3,19 +3,15 @@ import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
-import java.util.Random;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
 import java.util.function.LongConsumer;
 import org.apache.kafka.clients.admin.Admin;
-import org.apache.kafka.clients.admin.AlterConfigOp;
-import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.CloseOptions;
@@ -24,7 +20,6 @@ import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.ByteBufferDeserializer;
@@ -127,57 +122,6 @@ final class KafkaTopic implements Topic {
     public void delete() throws Exception {
         admin.deleteTopics(List.of(partition.topic())).all().get();
         admin.close();
-    }
-
-    /** Writes the same records every time: keys of 16 bytes, at random or in turn, and half-random values. Returns the distinct keys. */
-    long writeKeyed(Order order) throws Exception {
-        int keys = order.number("keys"), records = order.number("records"), size = order.number("size");
-        boolean inTurn = order.text("order").equals("in-turn");
-        var random = new Random(1);
-        var used = new BitSet(keys);
-        byte[] key = new byte[16], value = new byte[size], pool = new byte[1 << 20];
-        random.nextBytes(pool);
-        try (var producer = producer(order)) {
-            for (int at = 0; at < records; at++) {
-                int number = inTurn ? at % keys : random.nextInt(keys);
-                used.set(number);
-                ByteBuffer.wrap(key).putInt(12, number);
-                System.arraycopy(pool, random.nextInt(pool.length - size), value, 0, size / 2);
-                producer.send(new ProducerRecord<>(partition.topic(), 0, key, value));
-            }
-        }
-        return used.cardinality();
-    }
-
-    /** Closes the active segment and enables compaction. Kafka closes a segment only at an append, so this adds one record. */
-    void compact() throws Exception {
-        // Caudal closes an old segment when the setting changes, and cleans only records that are 2 s old.
-        Thread.sleep(1500);
-        alter(Map.of("segment.ms", "1000"));
-        Thread.sleep(600);
-        try (var producer = producer(Map.of())) {
-            producer.send(new ProducerRecord<>(partition.topic(), 0, new byte[1], new byte[1])).get();
-        }
-        alter(Map.of("segment.ms", "604800000", "cleanup.policy", "compact"));
-    }
-
-    /** The number of records that a consumer receives. */
-    long count() throws Exception {
-        long records = 0, end = stored();
-        var bytes = new ByteBufferDeserializer();
-        try (var consumer = new KafkaConsumer<>(client(Map.of("max.poll.records", "100000")), bytes, bytes)) {
-            consumer.assign(List.of(partition));
-            consumer.seekToBeginning(List.of(partition));
-            while (consumer.position(partition) < end) records += consumer.poll(Duration.ofSeconds(1)).count();
-        }
-        return records;
-    }
-
-    private void alter(Map<String, String> settings) throws Exception {
-        var changes = settings.entrySet().stream()
-            .map(setting -> new AlterConfigOp(new ConfigEntry(setting.getKey(), setting.getValue()), AlterConfigOp.OpType.SET));
-        var topic = new ConfigResource(ConfigResource.Type.TOPIC, partition.topic());
-        admin.incrementalAlterConfigs(Map.of(topic, changes.toList())).all().get();
     }
 
     String name() {

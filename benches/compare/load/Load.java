@@ -43,9 +43,6 @@ public final class Load {
             case "end-to-end" -> endToEnd(order);
             case "catch-up" -> catchUp(order);
             case "fleet" -> new Fleet((KafkaTopic) topic, order, values(order)).run();
-            case "keyed" -> json(((KafkaTopic) topic).writeKeyed(order), 0, new long[0]);
-            case "compact" -> compact();
-            case "count" -> json(((KafkaTopic) topic).count(), 0, new long[0]);
             case "delete" -> delete();
             default -> throw new IllegalArgumentException("unknown verb " + order.verb());
         };
@@ -60,11 +57,6 @@ public final class Load {
         };
         // The garbage of one system's client must not pause the run of the next.
         System.gc();
-        return "{}";
-    }
-
-    private String compact() throws Exception {
-        ((KafkaTopic) topic).compact();
         return "{}";
     }
 

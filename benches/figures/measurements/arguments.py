@@ -23,7 +23,3 @@ def add_caudal(parser: argparse.ArgumentParser) -> None:
 
 def add_count(parser: argparse.ArgumentParser, flag: str, default: int, meaning: str) -> None:
     parser.add_argument(flag, type=count, default=default, metavar="N", help=f"{meaning} (default: {default})")
-
-
-def add_settings(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers")
