@@ -40,6 +40,7 @@ pub mod event_loop;
 pub mod handle;
 pub mod isolation;
 pub mod journaling;
+mod leaders;
 pub mod lifecycle;
 pub mod limits;
 pub mod listener;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use caudal_broker_base::by_partition::PartitionMap;
-use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_node::NO_ROOM_FOR_LOG;
 use caudal_broker_state::{AUDIT_TOPIC, Catalog, Topic};
 use caudal_proto::peer::PartitionStatus;
@@ -162,52 +162,6 @@ impl Views {
     /// Whether this broker leads the control partition, and can decide.
     pub fn leads_control(&self) -> bool {
         self.partition(PartitionId::CONTROL).is_some_and(|view| view.state().ready)
-    }
-
-    /// The leader of a partition and its epoch: as known here, or from the leader's status. A closed replica hears no leader.
-    /// If it is the only one, its remaining records can be read here.
-    pub fn leader(&self, id: PartitionId) -> (Option<NodeId>, Term) {
-        let here = self.partition(id).map(|view| view.state());
-        if let Some(state) = here.as_ref().filter(|state| state.closed.is_none()) {
-            return (state.leader, state.epoch);
-        }
-        let catalog = self.catalog();
-        let placement =
-            catalog.topic_by_id(id.topic).and_then(|topic| topic.partitions.get(id.partition as usize));
-        if let Some(state) = here.filter(|_| placement.is_some_and(|only| only.all().count() == 1)) {
-            return (self.node(), state.epoch);
-        }
-        let Some(status) = self.status(id) else { return (None, Term(0)) };
-        let leads = |(_, replica): &(NodeId, ReplicaId)| replica.0 == status.leader;
-        let leader = placement.and_then(|placement| placement.all().find(leads)).map(|(node, _)| node);
-        (leader, Term(status.term))
-    }
-
-    /// The leader to show to operators: none if its broker is down, or if too few voters are up for it to lead. Requests are
-    /// routed by [`Views::leader`] instead, because a broker can count as down by mistake for a moment.
-    pub fn reported_leader(&self, id: PartitionId) -> (Option<NodeId>, Term) {
-        let (leader, term) = self.leader(id);
-        (leader.filter(|node| self.is_running(*node) && !self.has_lost_quorum(id, term)), term)
-    }
-
-    /// Whether the voters in the status of this term have no majority. No status reports the end of a leadership, and a learner
-    /// remembers its leader indefinitely. A voter notices it by itself.
-    fn has_lost_quorum(&self, id: PartitionId, term: Term) -> bool {
-        let voters = self.status(id).filter(|status| status.term >= term.0).and_then(|status| status.voters);
-        let catalog = self.catalog();
-        let (Some(known), Some(placement)) = (voters, catalog.placement_of(id)) else { return false };
-        let homes = || placement.all().filter(|(_, replica)| known.voters.contains(&replica.0));
-        let is_open = self.partition(id).is_some_and(|view| view.state().closed.is_none());
-        let votes_here = is_open && homes().any(|(node, _)| Some(node) == self.node());
-        let down = homes().filter(|(node, _)| !self.is_running(*node)).count();
-        !votes_here && down > 0 && 2 * down >= known.voters.len()
-    }
-
-    /// The number of partitions in the cluster without a [reported leader](Views::reported_leader).
-    pub fn offline_partitions(&self) -> usize {
-        let catalog = self.catalog();
-        let all = catalog.topics().flat_map(|topic| topic.placements());
-        all.filter(|(id, _)| self.reported_leader(*id).0.is_none()).count()
     }
 
     /// The newest status from a partition's leader.
