@@ -47,6 +47,10 @@ impl Demotion {
         *self.symptoms[shard.0 as usize].lock() = symptoms;
     }
 
+    pub(crate) fn is_disk_stalled(&self, shard: ShardId) -> bool {
+        self.symptoms[shard.0 as usize].lock().is_disk_stalled
+    }
+
     pub fn assessment(&self) -> Arc<Assessment> {
         self.assessment.load_full()
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, ShardId, Term};
+use caudal_broker_node::demotion::Symptoms;
 use caudal_broker_node::{NO_ROOM_FOR_LOG, Published};
 use caudal_broker_state::{Command, LEVEL, NewMember, TopicConfig, TopicSpec, TopicValues};
 use caudal_proto::peer::Voters;
@@ -60,9 +61,9 @@ fn a_replica_that_is_closed_says_who_leads_by_the_leader_s_word() {
     assert_eq!(views.leader(view.id).1, Term(7));
 }
 
-#[test]
-fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
-    let (views, learner) = (Views::new(2), view());
+/// The views of `node` in a cluster of four. Nodes 1 to 3 have the partition's replicas, and node 1 has reported that it leads in term 6.
+fn cluster_views(id: PartitionId, node: NodeId) -> Views {
+    let views = Views::new(2);
     let member = |number| NewMember {
         uuid: uuid::Uuid::from_u128(number),
         address: format!("n{number}:7171"),
@@ -71,7 +72,7 @@ fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
         level: LEVEL,
         name: None,
     };
-    let (id, mut catalog) = (learner.id, Catalog::default());
+    let mut catalog = Catalog::default();
     let partitions = vec![[1, 2, 3].map(NodeId).to_vec(); 4];
     let topic =
         TopicSpec { id: id.topic, name: "t".into(), partitions, pinned: false, values: Default::default() };
@@ -79,7 +80,7 @@ fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
     catalog.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
     let voters: Vec<u64> = catalog.placement_of(id).unwrap().all().map(|(_, replica)| replica.0).collect();
     views.set_catalog(Arc::new(catalog));
-    views.set_node(NodeId(4));
+    views.set_node(node);
     views.note_statuses(&[PartitionStatus {
         topic_id: bytes::Bytes::copy_from_slice(id.topic.as_bytes()),
         partition: id.partition,
@@ -88,6 +89,14 @@ fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
         voters: Some(Voters { voters, ..Voters::default() }),
         ..PartitionStatus::default()
     }]);
+    views
+}
+
+#[test]
+fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
+    let learner = view();
+    let id = learner.id;
+    let views = cluster_views(id, NodeId(4));
     for has_learner in [false, true] {
         if has_learner {
             views.insert(&learner);
@@ -99,6 +108,46 @@ fn a_leader_is_reported_only_while_its_broker_and_a_majority_are_up() {
             assert_eq!(views.leader(id).0, Some(NodeId(1)), "requests are routed as before");
         }
     }
+}
+
+/// The views of a broker whose replica has started an election for term 7, while all brokers are up.
+fn views_of_candidate(node: NodeId) -> (Views, PartitionId) {
+    let candidate = view();
+    let views = cluster_views(candidate.id, node);
+    let replicas = Arc::from([1, 2, 3].map(NodeId));
+    views.insert(&candidate);
+    candidate.publish(Published { leader: None, epoch: Term(7), ready: false, replicas, ..published(0) });
+    for peer in 1..=4 {
+        views.note_peer(NodeId(peer), true, 0);
+    }
+    (views, candidate.id)
+}
+
+fn stall_disk(views: &Views) {
+    views.demotion.note_symptoms(ShardId(0), Symptoms { is_disk_stalled: true, ..Symptoms::default() });
+}
+
+#[test]
+fn a_candidate_does_not_announce_an_epoch_that_has_no_leader() {
+    let (views, id) = views_of_candidate(NodeId(3));
+    assert_eq!(views.leader(id), (None, Term(6)));
+}
+
+#[test]
+fn a_candidate_with_a_stalled_disk_reports_the_leader_of_the_other_replicas() {
+    let (views, id) = views_of_candidate(NodeId(3));
+    stall_disk(&views);
+    assert_eq!(views.leader(id), (Some(NodeId(1)), Term(6)));
+    assert_eq!(views.reported_leader(id).0, Some(NodeId(1)));
+    views.note_peer(NodeId(1), false, 0);
+    assert_eq!(views.reported_leader(id).0, None);
+}
+
+#[test]
+fn a_former_leader_with_a_stalled_disk_does_not_believe_its_own_status() {
+    let (views, id) = views_of_candidate(NodeId(1));
+    stall_disk(&views);
+    assert_eq!(views.leader(id), (None, Term(6)));
 }
 
 #[test]

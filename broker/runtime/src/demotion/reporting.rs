@@ -36,7 +36,7 @@ pub const CAUSES: [(DemotionCause, &str, &str); 9] = [
         "isolated",
         "it cannot reach a majority of the cluster; check the other brokers and the network",
     ),
-    (DemotionCause::DiskStalled, "disk-stalled", "its syncs take seconds; check its disk"),
+    (DemotionCause::DiskStalled, "disk-stalled", "its syncs take seconds or do not complete; check its disk"),
     (DemotionCause::DiskFull, "disk-full", "its disk is full; free disk space"),
     (
         DemotionCause::ClockApart,
