@@ -20,6 +20,7 @@ pub mod accepting;
 pub mod alarm;
 mod assignments;
 pub mod background;
+pub mod block_device;
 pub mod catch_up;
 pub mod cleaner;
 pub mod clock;

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use super::block_device::BlockDevice;
 use super::disk_budget::saturation::Saturation;
 use super::meters::Meters;
 use super::problems::{ProblemKind, Problems};
@@ -34,6 +35,11 @@ impl Progress {
         }
     }
 
+    /// Whether the thread has been at its step since before the previous look.
+    fn is_waiting(&self) -> bool {
+        self.0.load(Relaxed) > 1
+    }
+
     /// Counts a look. Returns whether the thread is stalled.
     fn look(&self) -> bool {
         let before =
@@ -42,25 +48,40 @@ impl Progress {
     }
 }
 
-/// Watches the threads that write to the disk and the shards for ever.
-pub async fn watch(meters: &Meters, problems: &Problems) {
+/// Watches the threads that write to the disk and the shards for ever. Without a `device`, an overloaded disk looks like a hung one.
+pub async fn watch(meters: &Meters, problems: &Problems, device: Option<BlockDevice>) {
     let mut saturation = Saturation::default();
+    let mut previous_writes = None;
     loop {
         tokio::time::sleep(LOOK).await;
-        let writers = meters.sync_progress.iter().chain([&meters.disk_progress, &meters.job_progress]);
+        let syncers = meters.sync_progress.iter().chain([&meters.disk_progress]);
+        let completed_writes = device.as_ref().and_then(BlockDevice::completed_writes);
+        let is_completing = completed_writes.zip(previous_writes).is_some_and(|(now, before)| now != before);
+        previous_writes = completed_writes;
+        let has_waiting_sync = syncers.clone().any(Progress::is_waiting);
+        let is_overloaded = is_completing && (has_waiting_sync || meters.job_progress.is_waiting());
+
+        let writers = syncers.chain([&meters.job_progress]);
         let threads = meters.shards.iter().map(|shard| &shard.progress).chain(writers);
-        let stalled = threads.filter(|thread| thread.look()).count();
-        let text = (stalled > 0).then(|| {
-            let limit = LOOK * STALLED_LOOKS;
-            format!(
-                "writes have been blocked for more than {limit:?}: check the disk (dmesg), which may be \
-                 frozen or unreachable"
-            )
-        });
-        problems.note(ProblemKind::Stalled, "", text);
-        let text = saturation.look(meters.disk_budget.stats().saturated_us).filter(|_| stalled == 0);
-        problems.note(ProblemKind::DiskSaturated, "", text.map(str::to_owned));
+        let is_stalled = threads.filter(|thread| thread.look()).count() > 0;
+        problems.note(ProblemKind::Stalled, "", is_stalled.then(|| stall_text(is_overloaded)));
+
+        let may_be_hung = is_stalled && !is_overloaded;
+        // A batch of jobs, such as the creation of many partitions, takes seconds on any volume.
+        let delays_syncs = is_completing && has_waiting_sync;
+        let text = saturation.look(meters.disk_budget.stats().saturated_us, delays_syncs);
+        problems.note(ProblemKind::DiskSaturated, "", text.filter(|_| !may_be_hung).map(str::to_owned));
     }
+}
+
+fn stall_text(is_overloaded: bool) -> String {
+    let limit = LOOK * STALLED_LOOKS;
+    let advice = if is_overloaded {
+        "the volume still completes writes, so it is overloaded and not hung: use a faster volume, or reduce the load"
+    } else {
+        "check the disk (dmesg), which may be frozen or unreachable"
+    };
+    format!("writes have been blocked for more than {limit:?}: {advice}")
 }
 
 #[cfg(test)]
@@ -76,5 +97,16 @@ mod tests {
         }
         assert!(progress.during(|| stalls_within(STALLED_LOOKS + 1)));
         assert!(!stalls_within(3 * STALLED_LOOKS), "idle");
+    }
+
+    #[test]
+    fn only_a_step_that_spans_a_whole_look_is_waiting() {
+        let progress = Progress::default();
+        progress.during(|| {
+            assert!(!progress.is_waiting());
+            progress.look();
+            assert!(progress.is_waiting());
+        });
+        assert!(!progress.during(|| progress.is_waiting()), "the next step");
     }
 }

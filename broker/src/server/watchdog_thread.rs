@@ -1,4 +1,4 @@
-//! The thread that notices a hung disk and demotes the broker. It uses no files, whereas the main thread can block on them: it
+//! The thread that notices a hung disk and demotes the broker. It uses no files on a disk, whereas the main thread can block on them: it
 //! stores the scrub's position, and may close deleted segments.
 
 use std::io;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use super::Broker;
+use crate::runtime::block_device::BlockDevice;
 use crate::runtime::lifecycle::Phase;
 use crate::runtime::{demotion, watchdog};
 
@@ -17,6 +18,7 @@ pub(super) fn start(broker: &Broker) -> io::Result<JoinHandle<()>> {
     let transport = Arc::clone(&broker.transport);
     let mailboxes = Arc::clone(&broker.mailboxes);
     let meters = Arc::clone(&broker.meters);
+    let device = BlockDevice::of(&broker.config.data_dir);
     let may_withdraw = broker.config.demotion;
     std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
         let _needed = life.needs("the watchdog thread");
@@ -26,7 +28,7 @@ pub(super) fn start(broker: &Broker) -> io::Result<JoinHandle<()>> {
                 biased;
                 () = life.reached(Phase::Stopping) => {}
                 () = demotion::watch(&views, &transport, &mailboxes, may_withdraw) => {}
-                () = watchdog::watch(&meters, &views.problems) => {}
+                () = watchdog::watch(&meters, &views.problems, device) => {}
             }
         });
         // A probe's DNS lookup must not delay the shutdown.

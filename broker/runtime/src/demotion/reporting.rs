@@ -36,7 +36,11 @@ pub const CAUSES: [(DemotionCause, &str, &str); 9] = [
         "isolated",
         "it cannot reach a majority of the cluster; check the other brokers and the network",
     ),
-    (DemotionCause::DiskStalled, "disk-stalled", "its syncs take seconds or do not complete; check its disk"),
+    (
+        DemotionCause::DiskStalled,
+        "disk-stalled",
+        "its syncs take seconds or do not complete; its volume is overloaded or hung",
+    ),
     (DemotionCause::DiskFull, "disk-full", "its disk is full; free disk space"),
     (
         DemotionCause::ClockApart,
@@ -53,6 +57,12 @@ pub fn cause_name(standing: Standing) -> Option<&'static str> {
 /// The cause and what to do; `None` if the broker is not demoted.
 pub fn explain(standing: Standing) -> Option<String> {
     let (_, name, meaning) = CAUSES.iter().find(|(cause, ..)| *cause == standing.cause())?;
+    if standing.is_recovering && standing.cause() == DemotionCause::DiskStalled {
+        // An overloaded volume is in this state between any two of its slow syncs.
+        return Some(format!(
+            "{name}: a recent sync took seconds; the broker returns by itself if that does not recur"
+        ));
+    }
     if standing.is_recovering {
         return Some(format!(
             "{name}: the symptom has ended, and the broker returns by itself if it stays stable"

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crate::limits::DISK_LOOK_MS;
+use crate::limits::{DISK_LOOK_MS, STALLED_LOOKS};
 
 /// How many looks count. A burst of writes or a short replay is no news.
 const LOOKS: usize = 30;
+const LOOK_US: u64 = DISK_LOOK_MS * 1000;
 
 /// The warning begins if the volume was saturated for this percentage of their time, and ends below the second.
 const BEGIN_PERCENT: u64 = 80;
@@ -16,19 +17,34 @@ const TEXT: &str = "the volume is at its limit of throughput or IOPS, so writes 
 
 #[derive(Default)]
 pub(crate) struct Saturation {
-    /// The counter at each look, beginning with the oldest.
-    totals_us: VecDeque<u64>,
+    /// The counter at the previous look.
+    total_us: u64,
+    /// The time of saturation in each look, beginning with the oldest.
+    looks_us: VecDeque<u64>,
     is_saturated: bool,
 }
 
 impl Saturation {
-    /// Called every [`DISK_LOOK_MS`] with the total time of saturation. Returns the warning's text.
-    pub(crate) fn look(&mut self, saturated_us: u64) -> Option<&'static str> {
-        if self.totals_us.len() > LOOKS {
-            self.totals_us.pop_front();
+    /// Called every [`DISK_LOOK_MS`] with the total time of saturation. `is_overloaded`: a write has waited for the whole look,
+    /// while the device completed others. Returns the warning's text.
+    pub(crate) fn look(&mut self, total_us: u64, is_overloaded: bool) -> Option<&'static str> {
+        // A sync adds all its time to the counter when it completes. If it took as long as a stall, the disk may have been hung.
+        // If it was overloaded instead, the earlier looks have counted that time.
+        let added_us = total_us - std::mem::replace(&mut self.total_us, total_us);
+        let ends_stall = added_us > u64::from(STALLED_LOOKS) * LOOK_US;
+        let saturated_us = if is_overloaded {
+            LOOK_US
+        } else if ends_stall {
+            0
+        } else {
+            added_us
+        };
+
+        if self.looks_us.len() == LOOKS {
+            self.looks_us.pop_front();
         }
-        self.totals_us.push_back(saturated_us);
-        let percent = (saturated_us - self.totals_us[0]) * 100 / (LOOKS as u64 * DISK_LOOK_MS * 1000);
+        self.looks_us.push_back(saturated_us);
+        let percent = self.looks_us.iter().sum::<u64>() * 100 / (LOOKS as u64 * LOOK_US);
         self.is_saturated = percent >= if self.is_saturated { END_PERCENT } else { BEGIN_PERCENT };
         self.is_saturated.then_some(TEXT)
     }
@@ -45,7 +61,7 @@ mod tests {
         let mut after = |seconds, is_saturated: bool| {
             for _ in 0..seconds {
                 total_us += u64::from(is_saturated) * 1_000_000;
-                saturation.look(total_us);
+                saturation.look(total_us, false);
             }
             saturation.is_saturated
         };
@@ -54,5 +70,24 @@ mod tests {
             phases.map(|(seconds, is_saturated)| after(seconds, is_saturated)),
             [false, false, true, true, false]
         );
+    }
+
+    #[test]
+    fn a_hung_disk_is_not_reported_as_saturated_when_it_recovers() {
+        let mut saturation = Saturation::default();
+        for _ in 0..60 {
+            assert_eq!(saturation.look(0, false), None);
+        }
+        assert_eq!(saturation.look(60 * LOOK_US, false), None);
+    }
+
+    #[test]
+    fn an_overloaded_disk_stays_saturated_however_long_its_syncs_take() {
+        let mut saturation = Saturation::default();
+        for look in 1..=200 {
+            let completed_syncs = look / 40;
+            let warning = saturation.look(completed_syncs * 40 * LOOK_US, look % 40 != 0);
+            assert_eq!(warning.is_some(), look >= 24, "look {look}");
+        }
     }
 }
