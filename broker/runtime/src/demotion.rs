@@ -91,6 +91,13 @@ impl Views {
         self.is_up(node) || (has_faulty_link() && !is_hung(self.standing(node)))
     }
 
+    /// Whether another broker is running, but requests of this one do not reach it.
+    pub fn has_broken_link_to(&self, node: NodeId) -> bool {
+        let Some(here) = self.node() else { return false };
+        let assessment = self.demotion.assessment.load();
+        assessment.links.get(&(here.min(node), here.max(node))).is_some_and(|fault| *fault != LinkFault::Slow)
+    }
+
     /// Whether clients should use other brokers for everything that this one does not lead.
     pub fn redirects_clients(&self) -> bool {
         self.demotion.is_impaired() || is_isolated(self)

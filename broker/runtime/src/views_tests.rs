@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, ShardId, Term};
-use caudal_broker_node::demotion::Symptoms;
+use caudal_broker_node::demotion::{Assessment, LinkFault, Symptoms};
 use caudal_broker_node::{NO_ROOM_FOR_LOG, Published};
 use caudal_broker_state::{Command, LEVEL, NewMember, TopicConfig, TopicSpec, TopicValues};
 use caudal_proto::peer::Voters;
@@ -148,6 +148,19 @@ fn a_former_leader_with_a_stalled_disk_does_not_believe_its_own_status() {
     let (views, id) = views_of_candidate(NodeId(1));
     stall_disk(&views);
     assert_eq!(views.leader(id), (None, Term(6)));
+}
+
+#[test]
+fn only_a_faulty_link_of_this_broker_is_a_broken_link_to_another() {
+    let views = cluster_views(view().id, NodeId(2));
+    let faults = [
+        ((1, 2), LinkFault::DropsLargePackets),
+        ((2, 3), LinkFault::Slow),
+        ((1, 4), LinkFault::DropsLargePackets),
+    ];
+    let links = faults.map(|((one, other), fault)| ((NodeId(one), NodeId(other)), fault));
+    views.demotion.publish(Arc::new(Assessment { links: links.into(), ..Assessment::default() }));
+    assert_eq!([1, 3, 4].map(|node| views.has_broken_link_to(NodeId(node))), [true, false, false]);
 }
 
 #[test]

@@ -117,6 +117,7 @@ impl RequestContext {
         match failed {
             Failed::There(status) => status.message(),
             Failed::Here(Refusal::OldBroker { .. }) => "its release does not support this: upgrade it",
+            _ if self.views.has_broken_link_to(node) => "the link to it does not work",
             _ if self.is_up(node) => "it does not respond",
             _ => "it is down",
         }
