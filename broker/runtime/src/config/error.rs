@@ -95,9 +95,9 @@ pub enum ConfigError {
     },
     /// A listener can be reached from the network, and the configuration does not allow that explicitly.
     #[error(
-        "{key}={address} is reachable from the network, but there is no cluster key: create cluster.key with \
-         `caudal security init`, or copy the cluster's key here; on a trusted network you can set \
-         security.allow_insecure=true instead"
+        "{key}={address} is reachable from the network, but there is no cluster key: copy the cluster's cluster.key \
+         next to the configuration file, or for a new cluster create it with `caudal security init`; on a trusted \
+         network you can set security.allow_insecure=true instead"
     )]
     Exposed {
         /// The key.

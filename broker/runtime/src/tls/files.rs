@@ -127,6 +127,11 @@ struct File {
 impl File {
     fn read(setting: &'static str, path: &Path) -> File {
         let text = read_text(path).map_err(|error| match error {
+            ConfigError::Read { source, .. } if source.kind() == std::io::ErrorKind::PermissionDenied => {
+                format!(
+                    "cannot read the file: {source}: check that the broker's user may read it and enter its directories"
+                )
+            }
             ConfigError::Read { source, .. } => format!("cannot read the file: {source}"),
             ConfigError::Encoding { .. } => {
                 "it is not a text file: convert DER, PKCS #12 or a key store to PEM".to_owned()
