@@ -22,7 +22,7 @@ fi
 install -d "$root/etc/caudal" "$root/usr/lib/systemd/system" "$root/usr/share/doc/caudal" "$root/DEBIAN"
 sed 's|^dir = .*|dir = "/var/lib/caudal"|' "$config/broker.toml" >"$root/etc/caudal/broker.toml"
 sed 's|/usr/local/bin/|/usr/bin/|' "$config/caudal.service" >"$root/usr/lib/systemd/system/caudal.service"
-cp -r "$here"/../docs/{guides,reference} "$root/usr/share/doc/caudal/"
+"$here/manual.sh" "$root/usr/share/doc/caudal"
 cp "$here/../LICENSE" "$root/usr/share/doc/caudal/copyright"
 install -m 755 "$here"/debian/* "$root/DEBIAN/"
 echo /etc/caudal/broker.toml >"$root/DEBIAN/conffiles"
@@ -49,6 +49,8 @@ Priority: optional
 Description: self-hosted log broker
  Partitioned, append-only logs that keep what they acknowledged, behind a
  gRPC API, in one binary and one data folder.
+ .
+ The manual begins at /usr/share/doc/caudal/docs/README.md.
 END
 chmod -R u=rwX,go=rX "$root"
 dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$folder"

@@ -46,7 +46,8 @@ fi
 if [[ $(ldd "$binary" 2>&1) == *libc.so* ]]; then
     echo "release.sh: $binary is not static, so it needs this machine's C library or a newer one" >&2
 fi
-(cd "$repository" && cp -r --parents README.md CHANGELOG.md LICENSE config docs packages/{compose.yaml,container.toml,helm} "$root")
+"$repository/packages/manual.sh" "$root"
+(cd "$repository" && cp -r --parents config packages/{compose.yaml,container.toml,helm} "$root")
 
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$repository" log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH

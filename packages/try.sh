@@ -101,6 +101,12 @@ upgrade_to "$binary"
 grep -q 'edited by the operator' "$root/etc/caudal/broker.toml" || wrong "an upgrade replaces the configuration"
 unit=$root/usr/lib/systemd/system/caudal.service
 says() { sed -n "s/^$1=//p" "$unit"; }
+[ -e "$root$(says Documentation | sed 's|^file://||')" ] || wrong "the unit's documentation is not installed"
+for page in "$root"/usr/share/doc/caudal/docs/{guides,reference}/*.md; do
+    while read -r link; do
+        [ -e "$(dirname "$page")/$link" ] || wrong "${page#"$root"} links to $link, which is not installed"
+    done < <(grep -oP '\]\(\K[^):#]+(?=[)#])' "$page")
+done
 user=$(says User):$(says Group)
 # What systemd does before it starts a broker.
 chroot "$root" install -d -m "$(says StateDirectoryMode)" -o "${user%:*}" -g "${user#*:}" "/var/lib/$(says StateDirectory)"

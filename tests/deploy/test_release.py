@@ -13,9 +13,9 @@ SCRIPT = PACKAGES / "release.sh"
 def test_the_archive_is_reproducible_and_its_broker_works(tmp_path):
     # A copy of the repository, with a key where a user may have left one.
     source = tmp_path / "a working tree"
-    for name in ("config", "docs", "packages"):
+    for name in ("benches", "config", "docs", "examples", "packages", "proto"):
         shutil.copytree(PACKAGES.parent / name, source / name)
-    for name in ("Cargo.toml", "CHANGELOG.md", "LICENSE", "README.md"):
+    for name in ("Cargo.toml", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md"):
         shutil.copy(PACKAGES.parent / name, source)
     run(BINARY, "security", "init", cwd=source / "config")
     outputs = [tmp_path / "first", tmp_path / "second"]
