@@ -2,11 +2,12 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use caudal_client::{Client, ClientBuilder, ClientConfig, ErrorKind, Profile};
 use serde::Serialize;
+use tokio::sync::OnceCell;
 
 use crate::args::{Form, Global};
 use crate::cluster_key::{self, KeySource};
@@ -40,6 +41,7 @@ pub(crate) struct Context {
     pub(crate) verbose: bool,
     /// Only errors on stderr.
     pub(crate) quiet: bool,
+    pub(crate) shared_client: Arc<OnceCell<Client>>,
 }
 
 impl Context {
@@ -86,6 +88,7 @@ impl Context {
             json: global.json || global.output == Form::Json,
             verbose: global.verbose > 0,
             quiet: global.quiet,
+            shared_client: Arc::default(),
         })
     }
 
@@ -112,6 +115,12 @@ impl Context {
         })?;
         self.detail(&format!("connected using bootstrap brokers {}", self.config.brokers.join(", ")));
         Ok(client)
+    }
+
+    /// One client for all parts of a long-running command. A client learns of new brokers only from metadata, so a separate one
+    /// that only looks up schemas would depend on the brokers that existed when the command started.
+    pub(crate) async fn shared_client(&self) -> Result<Client, Failure> {
+        self.shared_client.get_or_try_init(|| self.connect()).await.cloned()
     }
 
     /// Prints a line on stderr, unless `-q` is set.

@@ -84,3 +84,36 @@ fn the_first_of_two_brokers_carries_on_without_the_second() {
     wait_for_warnings(first, &[]);
     wait::until("it is ready", || wait::equal(get(window(first), "/readyz").0, 200));
 }
+
+#[test]
+fn a_consumer_that_started_with_one_broker_looks_up_new_schemas_without_that_broker() {
+    let mut cluster = Fixture::new().topic("t").cluster(1);
+    let register = |cli: &Cli, schema: &str| cli.input(schema).ok("schema register t-value - --type avro");
+    register(&cluster, r#""int""#);
+    cluster.input("1\n").ok("produce t --encode");
+    let consumer = cluster.spawn("consume t --decode");
+    let mut lines = consumer.lines();
+    assert_eq!(lines.next().unwrap(), "1");
+
+    // The consumer learns of the new brokers when its partition gets another leader.
+    cluster.join(2);
+    cluster.wait_until_healthy();
+    cluster.ok("topic replicate --all --yes");
+    wait::until("the schemas and the metadata have three replicas too", || {
+        wait::that(cluster.json("cluster partitions --internal"), |state| {
+            let mut partitions = state["partitions"].as_array().unwrap().iter();
+            partitions.all(|partition| partition["replicas"].as_array().unwrap().len() == 3)
+        })
+    });
+    cluster.wait_until_healthy();
+    cluster.ok("cluster drain 1");
+    wait::until("a new broker leads", || wait::that(cluster.leader("t", 0), |leader| *leader != 0));
+    cluster.input("2\n").ok("produce t --encode");
+    assert_eq!(lines.next().unwrap(), "2");
+
+    cluster.brokers[0].kill().unwrap();
+    cluster.wait_until_usable();
+    register(&cluster, r#""long""#);
+    cluster.input("3\n").ok("produce t --encode");
+    assert_eq!(lines.next().as_deref(), Some("3"), "{}", consumer.stderr());
+}

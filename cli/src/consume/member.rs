@@ -82,7 +82,7 @@ async fn join(
     config: GroupConfig,
     output: Output,
 ) -> Result<Reading, Failure> {
-    let client = context.connect().await?;
+    let client = context.shared_client().await?;
     let admin = client.admin();
     let name = config.name.clone();
     let (mut ends, isolation) = (None, args.isolation.into());

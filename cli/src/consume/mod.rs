@@ -128,7 +128,7 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         return Ok(());
     }
     let decoder = match args.decode {
-        Some(parts) => Some(decode::Decoder::new(&context.connect().await?, parts)),
+        Some(parts) => Some(decode::Decoder::new(&context.shared_client().await?, parts)),
         None => None,
     };
     let output = Output::new(form, args.count, decoder);

@@ -26,7 +26,7 @@ pub(super) async fn run(
     mut output: Output,
 ) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
-    let client = unless_signal(&mut signals, context.connect()).await?;
+    let client = unless_signal(&mut signals, context.shared_client()).await?;
     let builder = client.queue_receiver(queue).name(format!("caudal-cli-{}", std::process::id()));
     // A command may take long, and other workers can use the records meanwhile.
     let builder = if args.exec.is_some() { builder.prefetch(0) } else { builder };
