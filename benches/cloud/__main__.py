@@ -9,10 +9,10 @@ import tempfile
 from contextlib import redirect_stdout
 from pathlib import Path
 
-from benches.cloud import models, report, volumes
+from benches.cloud import models, publish, report, volumes
 from benches.cloud.rows import ROWS, Row
 from benches.cloud.runner import Runner
-from benches.compare import machine
+from benches.compare import machine, page
 from benches.compare.packages import ROOT, Packages, output
 from benches.compare.runs import FAILURES
 from testbed import lifeline
@@ -33,7 +33,10 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
     parser.add_argument("--volume", choices=[*volumes.MODELS, volumes.LOCAL], help="for all rows; default: each row's own, which is gp3 for most")
     parser.add_argument("--file-system", choices=volumes.FORMAT_COMMANDS, default="xfs", help="of the modelled volumes; default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, and the local disk; default: target/compare")
+    parser.add_argument("--publish", action="store_true", help="write the benchmarks page and its chart; rows that do not run keep their last results")
     options = parser.parse_args()
+    if options.publish and (len(options.caudal) > 1 or options.no_kafka or options.volume or options.file_system != "xfs"):
+        parser.error("--publish needs one binary, Kafka, and the rows' own volumes with XFS")
     if options.repeats < 1 or min(options.seconds, options.long_seconds) < 1:
         parser.error("--repeats, --seconds and --long-seconds must be 1 or more")
     for pattern in options.only + options.skip:
@@ -77,6 +80,9 @@ def measure(options: argparse.Namespace, rows: list[Row]) -> bool:
         finally:
             if runner.results:
                 print(f"\n{'; '.join(setup)}\n\n{report.render(runner.results)}", flush=True)
+            if packages and options.publish:
+                conditions = page.describe(work, builds[publish.CAUDAL], packages.versions, options.repeats, options.seconds)
+                publish.add(work, runner.results, conditions, options.kafka_c1)
     return not any(result.failed for result in runner.results)
 
 

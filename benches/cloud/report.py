@@ -27,6 +27,8 @@ class Result:
     # By system, a sample for each repeat.
     samples: dict[str, list[Sample]] = field(default_factory=dict)
     failed: set[str] = field(default_factory=set)
+    # Every system has run every repeat.
+    is_complete: bool = False
 
     @property
     def builds(self) -> list[str]:

@@ -8,7 +8,6 @@ from benches.cloud import clients, distance, reads, writes
 from benches.cloud.deployment import Deployment
 from benches.cloud.floors import BANDWIDTH, SYNC, TCP
 from benches.cloud.load import Load
-from benches.cloud.volumes import LOCAL
 from benches.compare.light.system import Sample
 
 KAFKA, SYNCED_KAFKA = "Kafka", "Kafka, synced"
@@ -62,7 +61,7 @@ def paced(partitions: int, batches_per_second: int, records: int) -> Load:
 
 
 ONE_BROKER, THREE_ZONES = Place(), Place(brokers=3, round_trip_ms=1)
-FAST_VOLUME, LOCAL_DISK = Place(volume="fast"), Place(volume=LOCAL)
+FAST_VOLUME = Place(volume="fast")
 DISTANT, DISTANT_CLUSTER = Place(round_trip_ms=30), Place(brokers=3, round_trip_ms=30)
 
 TEN_MEGABYTES = paced(16, 625, records=16)
@@ -71,6 +70,8 @@ FIFTY_MEGABYTES = paced(100, 3125, records=16)
 LIVE = Load(16, {"producers": 16, "readers": 16, "rate": 1000})
 # What a producer's partitioner makes of 10 MB/s of keyed records: small batches for many partitions in each request.
 KEYED = Load(100, {"producers": 10, "rate": 500, "width": 10, "records": 2, "keyed": 1})
+
+LATENCIES = [Target("p50", KAFKA), Target("p99", KAFKA)]
 
 ZONES = [
     Row("zones-one", "three zones, one record in flight", THREE_ZONES,
@@ -99,11 +100,11 @@ WRITES = [
     Row("write-100", "100 records/s on 16 partitions", ONE_BROKER,
         partial(writes.steady, paced(16, 100, records=1)), [Target("p50", SYNC)]),
     Row("write-5000", "5,000 batches/s of 1 kB on 16 partitions", ONE_BROKER,
-        partial(writes.steady, paced(16, 5000, records=1)), [Target("p50", SYNC, 2), Target("bytes per byte", None, 3)]),
+        partial(writes.steady, paced(16, 5000, records=1)), [Target("p50", SYNC, 2), Target("bytes per byte", None, 3), *LATENCIES]),
     Row("write-50mb", "50 MB/s in batches of 16 kB on 100 partitions", ONE_BROKER,
-        partial(writes.steady, FIFTY_MEGABYTES), [Target("p99", SYNC, 15)]),
+        partial(writes.steady, FIFTY_MEGABYTES), [Target("p99", SYNC, 15), *LATENCIES]),
     Row("write-80mb", "80 MB/s in batches of 16 kB on 100 partitions", ONE_BROKER,
-        partial(writes.steady, paced(100, 5000, records=16)), [Target("p99", SYNC, 70)]),
+        partial(writes.steady, paced(100, 5000, records=16)), [Target("p99", SYNC, 70), *LATENCIES]),
     Row("write-create", "10 MB/s while 500 partitions are created", ONE_BROKER,
         partial(writes.while_creating, TEN_MEGABYTES), [Target("p99", "p99 alone", 3)]),
     Row("write-roll", "10 MB/s while 500 partitions roll their segments", ONE_BROKER,
@@ -112,7 +113,8 @@ WRITES = [
 
 READS = [
     Row("replay-long", "live records while 16 uncached partitions of 60 MB are replayed", ONE_BROKER,
-        partial(reads.while_replaying, LIVE, 16, 60), [Target("p99", "p99 alone", 1.5), Target("background MB/s", BANDWIDTH, 0.7)]),
+        partial(reads.while_replaying, LIVE, 16, 60),
+        [Target("p99", "p99 alone", 1.5), Target("background MB/s", BANDWIDTH, 0.7), Target("p99", KAFKA), Target("background MB/s", KAFKA)]),
     Row("replay-short", "live records while 100 uncached partitions of 7 MB are replayed", ONE_BROKER,
         partial(reads.while_replaying, LIVE, 100, 7), [Target("p99", "p99 alone", 1.5), Target("background MB/s", BANDWIDTH, 0.7)]),
     Row("scrub", "50 MB/s on 100 partitions during the scrub", ONE_BROKER,
@@ -129,14 +131,6 @@ DISTANCE = [
     Row("far-catch-up", "a follower's catch-up at 30 ms", DISTANT_CLUSTER, distance.catch_up, [Target("MB/s", TCP, 0.8)]),
 ]
 
-LOCAL_ROWS = [
-    Row("local-500", "local disk, 500 connections with one record per request", LOCAL_DISK,
-        partial(writes.light_row, "devices"), against_kafka("records/s", 2)),
-    # A Kafka that syncs would need 1,000 syncs for each request, and would still be busy during the next run.
-    Row("local-1000", "local disk, one record for each of 1,000 partitions per request", LOCAL_DISK,
-        partial(writes.light_row, "wide-1000"), [Target("records/s", KAFKA, 1.5)]),
-]
-
 LONG = Row(
     "long", "10 MB/s of keyed records at the retention limit, while an uncached backlog of 1 GB is drained", ONE_BROKER,
     partial(reads.at_retention_limit, KEYED), [Target("p99", "p99 alone"), Target("background MB/s", BANDWIDTH)], is_long=True,
@@ -146,4 +140,4 @@ LONG = Row(
 BUSY_CLUSTER = Row("busy", "many small requests", THREE_ZONES, partial(writes.steady, Load(3, {"producers": 8, "window": 5})), [])
 
 # Consecutive rows of one place share a warm Kafka.
-ROWS = [*ZONES, *WRITES, *READS, *DISTANCE, *LOCAL_ROWS, LONG]
+ROWS = [*ZONES, *WRITES, *READS, *DISTANCE, LONG]

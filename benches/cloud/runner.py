@@ -90,6 +90,7 @@ class Runner:
             for system in systems[first:] + systems[:first]:
                 if sample := self._attempt(result, site, system, f"repeat {repeat + 1}", seconds):
                     result.samples[system].append(sample)
+        result.is_complete = not result.failed
 
     def _warm_up(self, result: Result, site: Site, system: str) -> None:
         if system == KAFKA and not self.kafka:

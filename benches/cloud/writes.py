@@ -7,7 +7,6 @@ from benches.cloud import load as loads
 from benches.cloud.deployment import Deployment
 from benches.cloud.load import RECORD_BYTES, Load, Period
 from benches.compare.light import topics
-from benches.compare.light.rows import ROWS as LIGHT_ROWS
 from benches.compare.light.system import Sample
 from testbed import wait_until
 
@@ -27,21 +26,6 @@ def steady(load: Load, deployment: Deployment, seconds: float) -> Sample:
     deployment.write_back()
     written = deployment.disk_counts().written_bytes - before.written_bytes
     return period.costs | trace.during(period) | {"bytes per byte": written / (trace.total_bytes * len(deployment.servers.ports))}
-
-
-def light_row(name: str, deployment: Deployment, seconds: float) -> Sample:
-    """A row of `benches.compare.light`."""
-    [row] = [row for row in LIGHT_ROWS if row.name == name]
-    # It writes to the topic of its name.
-    row = row._replace(name=f"{name}-synced" if deployment.is_synced else name)
-    if row.name not in deployment.light.topics:
-        deployment.create_lasting_topic(row.name, row.partitions)
-    with deployment.limited():
-        sample = deployment.light.run(row, seconds)
-    return {
-        "records/s": sample["rate"], "p50": sample["p50"] / 1000, "p99": sample["p99"] / 1000,
-        "broker cores": sample["CPU"] * sample["rate"] / 1e6, "JIT cores": sample["JIT cores"],
-    }
 
 
 def disturbed(load: Load, deployment: Deployment, seconds: float, disturb: Callable[[], Sample]) -> Sample:

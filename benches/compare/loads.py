@@ -21,7 +21,6 @@ class Report(TypedDict, total=False):
     # Only in the fleet workload.
     scheduled: int
     started_ms: int
-    catch_up_seconds: float | None
 
 
 def warm_up_ms(row: Row, seconds: float) -> int:
@@ -49,7 +48,7 @@ class JavaLoad:
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
         if workload == "fleet":
-            settings += f" consumers={FLEET_CONSUMERS} backlog={row.backlog * seconds:.0f} limit-ms={row.limit_ms} warm-up-ms={warm_up_ms(row, seconds)}"
+            settings += f" consumers={FLEET_CONSUMERS} backlog={row.backlog * seconds:.0f} warm-up-ms={warm_up_ms(row, seconds)}"
         return self.ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={row.rate} {settings}")
 
     def delete(self) -> None:
@@ -91,13 +90,12 @@ class CaudalBench:
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
         sent, topic = f"--size {row.size} --duration {seconds * 1000:.0f}ms {settings}", f"--topic {self.topic} --no-verify"
         group = f"-p {row.partitions} --consumers {FLEET_CONSUMERS} --backlog {row.backlog * seconds:.0f} --warm-up {warm_up_ms(row, seconds)}ms"
-        limit = f"--p99-limit {row.limit_ms}ms" if row.limit_ms else ""
         command = {
             "pipelined": f"produce {topic} {sent}",
             "one-in-flight": f"produce {topic} --in-flight 1 {sent}",
             "end-to-end": f"latency {topic} --rate {row.rate}/s {sent}",
             "catch-up": f"consume {topic}",
-            "fleet": f"group {self.topic_flags} {group} --rate {row.rate}/s {limit} {sent}",
+            "fleet": f"group {self.topic_flags} {group} --rate {row.rate}/s {sent}",
         }[workload]
         report: Report = json.loads(self._execute(f"bench {command} --output json"))
         return report

@@ -6,12 +6,10 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 
 from benches.compare.rows import DISK, KAFKA, LISTENER, ROWS, Row, more_is_better
-from benches.compare.runs import FAILURES, Runs, Sample, saturating
-from benches.compare.search import Search
+from benches.compare.runs import FAILURES, Runs, Sample
 from benches.compare.tables import WARM_COMPILING, Result, number
 from testbed import lifeline
 
@@ -63,8 +61,8 @@ class Measurement:
             with self._isolated(system):
                 self._warm_up(system)
                 self.settings[system] = self._best_settings(system)
-        for repeat in range(self.options.searches if self.row.limit_ms else self.options.repeats):
-            samples = self._search() if self.row.limit_ms else self._round(f"repeat {repeat + 1}", self.row, self.options.seconds)
+        for repeat in range(self.options.repeats):
+            samples = self._round(f"repeat {repeat + 1}", self.row, self.options.seconds)
             for system, sample in samples.items():
                 self.result["samples"].setdefault(system, []).append(sample)
         return self.result
@@ -87,7 +85,7 @@ class Measurement:
 
     def _warm_up(self, system: str) -> None:
         """Runs that do not count, until the JVMs have compiled what the row needs."""
-        row, seconds, budget = saturating(self.row), self.trial_seconds, self.options.warm
+        row, seconds, budget = self.row, self.trial_seconds, self.options.warm
         if system == DISK or not budget:
             return
         if system == KAFKA:
@@ -118,14 +116,3 @@ class Measurement:
             with self._isolated(system):
                 samples[system] = self._run(step, row, system, self.settings[system], seconds)
         return samples
-
-    def _search(self) -> dict[str, Sample]:
-        """The systems take turns probe by probe."""
-        saturated = self._round("full speed", saturating(self.row), self.options.seconds)
-        searches = {system: Search(sample["records/s"], self.row.limit_ms) for system, sample in saturated.items()}
-        while probes := [(system, rate) for system in self._rotated() if (rate := searches[system].next_rate())]:
-            for system, rate in probes:
-                with self._isolated(system):
-                    probe = replace(self.row, rate=rate)
-                    searches[system].record(rate, self._run(f"probing {rate:,}/s", probe, system, self.settings[system], self.options.seconds))
-        return {system: searches[system].best | {"full speed": saturated[system]["records/s"]} for system in self.systems}

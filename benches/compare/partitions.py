@@ -1,6 +1,6 @@
 """Measures small keyed records on many partitions, with Kafka's Java client, and prints a table. See benches/README.md.
 
-Caudal syncs every write, and Kafka does not. The network disk is a model: see benches/cloud/cloud_disk.c.
+The network disk is a model: see benches/cloud/cloud_disk.c.
 """
 
 import argparse
@@ -18,20 +18,18 @@ from benches.cloud import models, volumes
 from benches.compare import machine
 from benches.compare.measurement import log
 from benches.compare.packages import ROOT, Packages, output
-from benches.compare.rows import KAFKA, KIB, LISTENER, Row, fleet
+from benches.compare.rows import KIB, LISTENER, Row, fleet
 from benches.compare.runs import FAILURES, Runs, Sample
 from benches.compare.tables import WARM_COMPILING, line, number, ratio, spread, table
 from testbed import lifeline
 
 # Records per second, by the number of brokers.
 RATES = {1: 20_000, 3: 10_000}
-WARM_UP_SECONDS = 20
+WARM_UP_SECONDS = 10
 # A system is warm when a run's p50 is no longer below this share of the previous one's.
 STABLE = 0.9
 # After longer runs the load counts as hung.
 SECONDS_MAX = 90
-# Kafka can stop responding when the files of 1,000 partitions are deleted at once. These topics are small, so they stay.
-KAFKA_SETTINGS = "log.segment.delete.delay.ms=86400000\n"
 # The metric of each column, and its divisor.
 COLUMNS = {
     "p50, ms": ("p50", 1000), "p99, ms": ("p99", 1000), "broker cores": ("broker cores", 1), "disk writes/s": ("disk writes/s", 1),
@@ -42,14 +40,12 @@ RATIOS = ("p50", "p99", "broker cores")
 
 class System(NamedTuple):
     label: str
-    # None for Kafka.
-    binary: Path | None
+    binary: Path
     # None for the local disk.
     volume: volumes.Limits | None = None
 
     def run(self, runs: Runs, row: Row, step: str, seconds: float, settled: bool = True) -> Sample:
-        system = LISTENER if self.binary else KAFKA
-        return log(row, step, self.label, runs.run(row, system, row.choices(system)[0], seconds, settled=settled, binary=self.binary, volume=self.volume))
+        return log(row, step, self.label, runs.run(row, LISTENER, row.choices(LISTENER)[0], seconds, settled=settled, binary=self.binary, volume=self.volume))
 
 
 def workload(brokers: int, partitions: int) -> Row:
@@ -82,7 +78,8 @@ def measure(runs: Runs, row: Row, systems: list[System], seconds: float, repeats
 
 def compare(runs: Runs, options: argparse.Namespace) -> None:
     """Prints the table, also if it is interrupted."""
-    systems = [System("baseline", options.baseline.resolve()) if options.baseline else System(KAFKA, None), System("Caudal", runs.binary)]
+    systems = [System("baseline", options.baseline.resolve())] if options.baseline else []
+    systems.append(System("Caudal", runs.binary))
     if not options.no_model:
         systems.append(System("Caudal, modelled network disk", runs.binary, volumes.MODELS["gp3"]))
     lines: list[str] = []
@@ -97,13 +94,13 @@ def compare(runs: Runs, options: argparse.Namespace) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("caudal", type=Path, help="the binary to measure")
-    parser.add_argument("--baseline", type=Path, metavar="OLD_BINARY", help="compare with this build instead of Kafka")
+    parser.add_argument("--baseline", type=Path, metavar="OLD_BINARY", help="also measure this build")
     parser.add_argument("--brokers", type=int, nargs="+", choices=RATES, default=list(RATES), help="default: both")
     parser.add_argument("--partitions", type=int, nargs="+", choices=(16, 200, 1000), default=[16, 200, 1000], help="default: all")
     parser.add_argument("--no-model", action="store_true", help="leave out the modelled network disk, which needs root")
     parser.add_argument("--seconds", type=float, default=60, help="of each run; default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
-    parser.add_argument("--warm", type=float, default=600, help="seconds that the JVMs may warm up for a row; default: %(default)s")
+    parser.add_argument("--warm", type=float, default=60, help="seconds that the client may warm up for a row; default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages and data; default: target/compare")
     options = parser.parse_args()
     if options.repeats < 1 or not 1 <= options.seconds <= SECONDS_MAX:
@@ -115,7 +112,7 @@ def main() -> None:
         work.mkdir(parents=True, exist_ok=True)
         packages = Packages(work, only_kafka=True)
         print(f"{machine.describe(work)}; {output(binary, '--version').strip()}, Kafka {packages.versions['Kafka']}", flush=True)
-        with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Runs(binary, packages, Path(scratch), KAFKA_SETTINGS)) as runs:
+        with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Runs(binary, packages, Path(scratch))) as runs:
             compare(runs, options)
     except FAILURES as failure:
         sys.exit(f"error: {failure}")

@@ -6,7 +6,7 @@ from statistics import median
 
 from benches.compare.measurement import TRIAL_SECONDS, log, warm_up_deadline
 from benches.compare.rows import LABELS, OURS, Metric, Row, more_is_better
-from benches.compare.runs import FAILURES, Runs, Sample, saturating
+from benches.compare.runs import FAILURES, Runs, Sample
 from benches.compare.tables import WARM_COMPILING, line, number, ratio, spread, table
 
 TOLERANCE = 0.05
@@ -40,7 +40,7 @@ def compare(runs: Runs, rows: list[Row], options: argparse.Namespace) -> bool:
     """Prints a table, also if it is interrupted. Returns whether every run succeeded."""
     lines, succeeded = [], True
     try:
-        for row, system in ((saturating(row), system) for row in rows for system in OURS if system in row.systems and system in options.systems):
+        for row, system in ((row, system) for row in rows for system in OURS if system in row.systems and system in options.systems):
             metric = row.metrics[0]
             try:
                 pairs = measure(runs, row, system, options)

@@ -38,7 +38,7 @@ class Row:
     name: str
     title: str
     workload: Workload
-    # The first decides between settings, and is the one in the chart.
+    # The first decides between settings, and is the one that has a ratio.
     metrics: tuple[Metric, ...]
     # By system: flags of `caudal bench`, or words for the load program.
     settings: dict[str, list[str]]
@@ -49,8 +49,6 @@ class Row:
     synced: tuple[str, ...] = OURS
     # Records per second, for the workloads that have a schedule.
     rate: int = 0
-    # If set, the result is the highest rate whose p99 is below this.
-    limit_ms: int = 0
     # For each second of a run, the records that an extra consumer is behind at its start.
     backlog: int = 0
     tls: bool = False
@@ -93,19 +91,11 @@ def fleet(batch: int, *lingers: int) -> dict[str, list[str]]:
     }
 
 
-def highest_rate(name: str, title: str, backlog: int = 0, tls: bool = False) -> Row:
-    goals = (Goal("records/s", 1.5),)
-    return Row(name, title, "fleet", ("records/s",), fleet(128 * KIB, 10), goals, replicas=3, limit_ms=50, backlog=backlog, tls=tls)
+def full_speed(name: str, title: str, backlog: int = 0, tls: bool = False) -> Row:
+    return Row(name, title, "fleet", ("records/s",), fleet(128 * KIB, 10), replicas=3, rate=SATURATING_RATE, backlog=backlog, tls=tls)
 
 
 PUBLISHED = [
-    Row(
-        "fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1, 15),
-        (Goal("p99", 10_000, None), Goal("p99", 1)), size=100, replicas=3, rate=100_000,
-    ),
-    highest_rate("rate", "Highest rate of 1 KiB"),
-    highest_rate("rate-catch-up", "Highest rate during a catch-up read", backlog=25_000),
-    highest_rate("rate-tls", "Highest rate with TLS", tls=True),
     Row(
         "W1", "Produce 100 B", "pipelined", ("records/s",),
         pipelined() | {NATS: [fast_ingest(4000, 250)], REDIS: ["window=4000 batch=250", "window=4000"]}, size=100,
@@ -140,8 +130,12 @@ PUBLISHED = [
     ),
 ]
 
-# These run only with --baseline, or if --only names them.
+# These run only with --baseline, or if --only names them. At these rates, three Kafka brokers need more than two cores.
 OPTIONAL = [
+    Row("fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1, 15), size=100, replicas=3, rate=100_000),
+    full_speed("rate", "A producer and a group at full speed"),
+    full_speed("rate-catch-up", "The same during a catch-up read", backlog=25_000),
+    full_speed("rate-tls", "The same with TLS", tls=True),
     Row("W8-one", "One partition, one in flight", "one-in-flight", ("p50", "p99"), unbatched("all", NATS), replicas=3),
     Row("W8-many", "One partition, produce 1 KiB", "pipelined", ("records/s",), pipelined("all"), replicas=3),
     Row("W2-defaults", "Produce 1 KiB, Java client's defaults", "pipelined", ("MB/s",), {KAFKA: [""]}),

@@ -5,7 +5,6 @@ import shutil
 import statistics
 import tempfile
 from contextlib import AbstractContextManager, ExitStack, nullcontext
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +13,7 @@ from benches.cloud import volumes
 from benches.compare import machine, usage
 from benches.compare.loads import CaudalBench, JavaLoad, Report
 from benches.compare.packages import Packages, Unavailable, output
-from benches.compare.rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, SATURATING_RATE, Row
+from benches.compare.rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, Row
 from benches.compare.servers import Caudal, Kafka, Nats, Redis, Servers, data_directories
 from testbed import Broken
 
@@ -40,15 +39,9 @@ class Deployment(NamedTuple):
     volume: volumes.Limits | None
 
 
-def saturating(row: Row) -> Row:
-    """For a row that searches for a rate: the same workload at full speed, without a latency limit."""
-    return replace(row, rate=SATURATING_RATE, limit_ms=0) if row.limit_ms else row
-
-
 class Runs:
-    def __init__(self, binary: Path, packages: Packages, scratch: Path, kafka_settings: str = "") -> None:
+    def __init__(self, binary: Path, packages: Packages, scratch: Path) -> None:
         self.binary, self.packages, self.scratch = binary, packages, scratch
-        self.kafka_settings = KAFKA_TIMING + kafka_settings
         self.java: JavaLoad | None = None
         self.running: dict[Deployment, Servers] = {}
         self.topics = (f"t{number}" for number in itertools.count())
@@ -116,7 +109,7 @@ class Runs:
         directory = Path(tempfile.mkdtemp(prefix=system, dir=self.scratch))
         if system == KAFKA:
             # One warm cluster serves the rows with and without TLS.
-            return Kafka(directory, count, self.packages, self.kafka_settings, tls=count > 1)
+            return Kafka(directory, count, self.packages, KAFKA_TIMING, tls=count > 1)
         if system == NATS:
             return Nats(directory, count, self.packages, synced)
         if system == REDIS:
@@ -142,7 +135,6 @@ def drive(load: CaudalBench | JavaLoad, row: Row, settings: str, seconds: float)
 def metrics(row: Row, report: Report) -> Sample:
     records, latency = report["records"], report["latency_us"]
     rate = records / report["seconds"] if records else 0
-    caught_up = not row.backlog or report.get("catch_up_seconds") is not None
-    sample = {"records/s": rate, "MB/s": rate * row.size / 1e6, "sustained": caught_up and records == report.get("scheduled", records)}
+    sample = {"records/s": rate, "MB/s": rate * row.size / 1e6, "sustained": records == report.get("scheduled", records)}
     # A system that is too slow to reach the first measured record has no finite latency.
     return sample | {name: latency[name.replace(".", "")] if records else float("inf") for name in ("p50", "p99", "p99.9")}

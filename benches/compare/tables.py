@@ -1,21 +1,16 @@
 """Turns results into the tables of `docs/reference/benchmarks.md`."""
 
 import math
-import textwrap
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from statistics import median
 from typing import TypedDict
 
-from benches.compare.rows import LABELS, OURS, SYSTEMS, Goal, Row, more_is_better
+from benches.compare import page
+from benches.compare.rows import DISK, KAFKA, LABELS, LISTENER, OURS, SYSTEMS, Goal, Row, more_is_better
 from benches.compare.runs import Sample
 
-BEGIN, END = "<!-- benches/compare/run.py writes from here -->", "<!-- to here -->"
-LINE_WIDTH = 130
-SECTIONS = {3: "Three brokers, three replicas", 1: "One broker, one partition"}
-
 # The rows whose costs the manual shows.
-COST_ROWS = ("fleet", "W1", "W2", "W6")
+COST_ROWS = ("W1", "W2", "W6")
 
 # A JVM is warm when its compilers take less than this share of a core.
 WARM_COMPILING = 0.1
@@ -79,47 +74,43 @@ def goal_line(row: Row, goal: Goal, result: Result) -> str:
     return line([f"{row.name}: {row.title}", bound, *(verdict(goal, result, system) for system in OURS)])
 
 
-def medians(result: Result, system: str, metrics: tuple[str, ...], scale: float = 1) -> str:
+def medians(result: Result, system: str, metrics: tuple[str, ...]) -> str:
     if not series(result, system, metrics[0]):
         return "failed" if system in result["failed"] else ""
-    return " / ".join(number(value(result, system, metric) * scale) for metric in metrics)
+    return " / ".join(number(value(result, system, metric)) for metric in metrics)
 
 
-def by_system(head: list[str], lines: list[tuple[list[str], Result, tuple[str, ...], float]]) -> str:
-    """Each line has its first cells, a result, metrics and their scale. Systems without any result get no column."""
-    systems = [system for system in SYSTEMS if any(medians(result, system, metrics) for _, result, metrics, _ in lines)]
-    body = (line([*cells, *(medians(result, system, metrics, scale) for system in systems)]) for cells, result, metrics, scale in lines)
-    return table([*head, *(LABELS[system] for system in systems)], body)
+def measured_systems(measured: Measured) -> list[str]:
+    return [system for system in SYSTEMS if any(system in result["samples"] or system in result["failed"] for _, result in measured)]
+
+
+def is_compiling(result: Result, system: str) -> bool:
+    return median(series(result, system, "compiling") or [0]) > WARM_COMPILING
+
+
+def against_kafka(row: Row, result: Result) -> list[str]:
+    """Two cells for the Java client, which both systems have: the ratio, and which is ahead."""
+    metric = row.metrics[0]
+    comparison = page.Comparison(series(result, LISTENER, metric), series(result, KAFKA, metric), more_is_better(metric))
+    if not comparison.ours or not comparison.theirs or is_compiling(result, KAFKA):
+        return ["", ""]
+    return [comparison.ratio_with_range(), comparison.winner(KAFKA)]
 
 
 def results_table(measured: Measured) -> str:
-    lines: list[tuple[list[str], Result, tuple[str, ...], float]] = []
+    systems = measured_systems(measured)
+    lines = []
     for row, result in measured:
-        name = f"{row.name}: {row.title}"
-        if row.workload == "fleet" and not row.limit_ms:
-            lines.append(([name, "p50 / p99 / p99.9, ms"], result, ("p50", "p99", "p99.9"), 1e-3))
-            lines.append((["", "CPU cores, brokers / clients"], result, ("broker cores", "client cores"), 1))
-        elif row.limit_ms:
-            lines.append(([name, f"records/s, p99 under {row.limit_ms} ms"], result, row.metrics, 1))
-            lines.append((["", "records/s, no latency limit"], result, ("full speed",), 1))
-        else:
-            lines.append(([name, " / ".join(row.metrics) + ("" if more_is_better(row.metrics[0]) else ", µs")], result, row.metrics, 1))
-    return by_system(["workload", "unit"], lines)
+        unit = " / ".join(row.metrics) + ("" if more_is_better(row.metrics[0]) else ", µs")
+        values = [medians(result, system, row.metrics) for system in systems]
+        lines.append(line([f"`{row.name}`: {row.title}", unit, *values, *against_kafka(row, result)]))
+    return table(["workload", "unit", *(LABELS[system] for system in systems), "Java client: Caudal ÷ Kafka", "ahead"], lines)
 
 
 def costs_table(measured: Measured, metrics: tuple[str, ...]) -> str:
-    return by_system(["workload"], [([row.name], result, metrics, 1) for row, result in measured])
-
-
-def paragraph(sentences: Iterable[str]) -> str:
-    return textwrap.fill(" ".join(sentences), LINE_WIDTH, break_on_hyphens=False)
-
-
-def conditions(measured: Measured) -> str:
-    setups: dict[str, list[str]] = {}
-    for row, result in measured:
-        setups.setdefault(result["setup"], []).append(row.name)
-    return paragraph(f"{', '.join(names)}: {setup}" if len(setups) > 1 else setup for setup, names in setups.items())
+    systems = [system for system in measured_systems(measured) if system != DISK]
+    lines = [line([f"`{row.name}`", *(medians(result, system, metrics) for system in systems)]) for row, result in measured]
+    return table(["workload", *(LABELS[system] for system in systems)], lines)
 
 
 def caveats(measured: Measured) -> Iterator[str]:
@@ -132,19 +123,14 @@ def caveats(measured: Measured) -> Iterator[str]:
         yield f"JIT compilers still took over {WARM_COMPILING * 100:.0f} % of a core in {'; '.join(cold)}."
     if overloaded := [name for name, samples in cells.items() if not all(sample.get("sustained", True) for sample in samples)]:
         yield f"The rate was not sustained, so the latencies are lower bounds, in {'; '.join(overloaded)}."
-    if any(sample.get("records/s") == 0 for sample in runs):
-        yield "A highest rate of 0 means that no probe met the limit."
 
 
 def for_manual(measured: Measured) -> str:
     """The conditions and the results, without goals."""
-    parts = [conditions(measured)]
-    for replicas, title in SECTIONS.items():
-        if section := [(row, result) for row, result in measured if row.replicas == replicas]:
-            parts += [f"{title}:", results_table(section)]
+    parts = [page.conditions({row.name: result["setup"] for row, result in measured}), results_table(measured)]
     if costs := [(row, result) for row, result in measured if row.name in COST_ROWS]:
-        parts += ["CPU time per record in µs / resident memory (`RssAnon`) in MB, summed over all brokers:", costs_table(costs, ("broker CPU", "memory"))]
-    return "\n\n".join([*parts, paragraph(caveats(measured))]).rstrip()
+        parts += ["CPU time per record in µs / resident memory (`RssAnon`) in MB, of the broker:", costs_table(costs, ("broker CPU", "memory"))]
+    return "\n\n".join([*parts, page.paragraph(" ".join(caveats(measured)))]).rstrip()
 
 
 def for_developers(measured: Measured) -> str:
@@ -156,10 +142,3 @@ def for_developers(measured: Measured) -> str:
         costs_table(measured, ("broker CPU", "client CPU", "memory")),
     ]
     return "\n\n".join(parts)
-
-
-def write(page: Path, tables: str) -> None:
-    """Replaces what stands between the two marks. A page without them gets them at its end."""
-    before, _, rest = (page.read_text("utf-8") if page.exists() else "").partition(BEGIN)
-    after = rest.partition(END)[2] if END in rest else f"\n{rest}"
-    page.write_text(f"{before}{BEGIN}\n\n{tables}\n\n{END}{after}", "utf-8")

@@ -13,9 +13,10 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
 
-from benches.compare import machine
+from benches.compare import machine, page
+from benches.compare.light import publish
 from benches.compare.light.rows import ROWS, Row
-from benches.compare.light.system import Floor, Programs, Sample, System
+from benches.compare.light.system import Programs, Sample, System
 from benches.compare.packages import ROOT, Packages, output
 from benches.compare.runs import FAILURES
 from benches.compare.servers import Caudal, Kafka
@@ -51,14 +52,18 @@ def ratios(row: Row, label: str, own: list[Sample], reference: list[Sample], has
     return "; ".join(sorted(texts))
 
 
-def measure(row: Row, systems: list[System], seconds: float, repeats: int) -> Iterator[str]:
-    """Yields a line of the table for each system. The first one is the reference."""
+def measure(row: Row, systems: list[System], seconds: float, repeats: int) -> dict[str, list[Sample]]:
     samples: dict[str, list[Sample]] = {system.label: [] for system in systems}
     for repeat in range(repeats):
         first = repeat % len(systems)
         for system in systems[first:] + systems[:first]:
             samples[system.label].append(run(system, row, f"repeat {repeat + 1}", seconds))
-    reference = systems[0].label
+    return samples
+
+
+def table_lines(row: Row, samples: dict[str, list[Sample]]) -> Iterator[str]:
+    """Yields a line for each system. The first one is the reference."""
+    reference = next(iter(samples))
     for label, own in samples.items():
         medians = [number(median(sample[name] for sample in own) / divisor) if name in own[0] else "" for name, divisor in COLUMNS.values()]
         compared = "" if label == reference else ratios(row, label, own, samples[reference], reference == KAFKA)
@@ -81,22 +86,27 @@ def compare(rows: list[Row], scratch: Path, packages: Packages | None, options: 
         for row in rows:
             if packages:
                 warm_up(systems[0], row, options.warm * count)
-            with ExitStack() as floors:
-                floor = [floors.enter_context(closing(Floor(Path(tempfile.mkdtemp(dir=scratch)), programs, row)))] if row.has_floor and packages else []
-                yield from measure(row, systems + [System("floor", it, programs) for it in floor], options.seconds, options.repeats)
+            samples = measure(row, systems, options.seconds, options.repeats)
+            yield from table_lines(row, samples)
+            if packages and options.publish:
+                setup = page.describe(packages.folder, options.caudal.resolve(), packages.versions, options.repeats, options.seconds)
+                publish.add(packages.folder, row, {"setup": setup, "caudal": samples[CAUDAL], "kafka": samples[KAFKA]})
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python3 -m benches.compare.light", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("caudal", type=Path, help="the binary to measure")
     parser.add_argument("--baseline", type=Path, metavar="OLD_BINARY", help="also measure this build")
-    parser.add_argument("--no-kafka", action="store_true", help="leave out Kafka and the floors; ratios are then to the baseline")
+    parser.add_argument("--no-kafka", action="store_true", help="leave out Kafka; ratios are then to the baseline")
     parser.add_argument("--only", nargs="+", choices=[row.name for row in ROWS], metavar="ROW", help="of: %(choices)s")
     parser.add_argument("--seconds", type=float, default=5, help="of each run; default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--warm", type=float, default=120, help="seconds that each Kafka broker may warm up for a row; default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages and data; default: target/compare")
+    parser.add_argument("--publish", action="store_true", help="write the benchmarks page; rows that do not run keep their last results")
     options = parser.parse_args()
+    if options.publish and options.no_kafka:
+        parser.error("--publish cannot be combined with --no-kafka")
     if options.repeats < 1 or options.seconds < 1:
         parser.error("--repeats and --seconds must be 1 or more")
     lines: list[str] = []
@@ -106,7 +116,7 @@ def main() -> None:
         packages = None if options.no_kafka else Packages(work, only_kafka=True)
         kafka = f", Kafka {packages.versions['Kafka']}" if packages else ""
         print(f"{machine.describe(work)}; {output(options.caudal.resolve(), '--version').strip()}{kafka}", flush=True)
-        chosen = [row for row in ROWS if not options.only or row.name in options.only]
+        chosen = [row for row in ROWS if (row.name in options.only if options.only else row.published or options.no_kafka)]
         for _, rows in itertools.groupby(chosen, lambda row: row.brokers):
             with tempfile.TemporaryDirectory(dir=work) as scratch:
                 lines += compare(list(rows), Path(scratch), packages, options)

@@ -23,23 +23,12 @@ Sample = dict[str, float]
 
 
 class Programs:
-    """The client and the floor, compiled."""
+    """The client, compiled."""
 
     def __init__(self, directory: Path) -> None:
         self.client = directory / "client"
-        self.floor = directory / "floor"
         instructions = "-msse4.2" if platform.machine() == "x86_64" else "-march=armv8-a+crc"
-        for program in (self.client, self.floor):
-            output("cc", "-O2", "-Wall", instructions, "-o", program, HERE / f"{program.name}.c")
-
-
-class Floor(Servers):
-    def __init__(self, folder: Path, programs: Programs, row: Row) -> None:
-        super().__init__(folder, 1)
-        # A batch has a header of 61 bytes, and each record 9 bytes beside its value.
-        batch_bytes = 61 + row.replayed_records * (REPLAYED_VALUE_BYTES + 9) if row.is_replay else 0
-        self._spawn(programs.floor, str(self.ports[0]), folder / "batches", str(batch_bytes))
-        self._wait_for_ports()
+        output("cc", "-O2", "-Wall", instructions, "-o", self.client, HERE / "client.c")
 
 
 class System:
@@ -49,7 +38,7 @@ class System:
         self.label = label
         self.servers = servers
         self.programs = programs
-        self.topics: dict[str, topics.Leaders] = {"floor": {servers.ports[0]: [0]}}
+        self.topics: dict[str, topics.Leaders] = {}
 
     def run(self, row: Row, seconds: float) -> Sample:
         replayed = self._replayed_topic(row.replayed_records) if row.replayed_records else None
@@ -90,8 +79,6 @@ class System:
         return self._topic(name, 1)
 
     def _topic(self, name: str, partitions: int) -> str:
-        if isinstance(self.servers, Floor):
-            return "floor"
         if name not in self.topics:
             self.topics[name] = topics.create(self.servers.ports[0], name, partitions, len(self.servers.ports))
         return name

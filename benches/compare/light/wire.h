@@ -1,4 +1,4 @@
-// What the light client and the floors share: big-endian fields, loopback sockets and the clock.
+// What the light client builds on: big-endian fields, loopback sockets and the clock.
 #pragma once
 #define _GNU_SOURCE
 #include <arpa/inet.h>

@@ -21,24 +21,22 @@ import org.apache.kafka.common.TopicPartition;
 /** One run of `caudal bench group` with Kafka's Java client: the same phases, schedule, checks and JSON. Times are in nanoseconds. */
 final class Fleet {
     private static final long MILLISECOND = 1_000_000, SECOND = 1000 * MILLISECOND;
-    private static final long OVERTIME = 500 * MILLISECOND, CAUGHT_UP_LAG = 100 * MILLISECOND, STALL_TIMEOUT = 30 * SECOND;
+    private static final long OVERTIME = 500 * MILLISECOND, STALL_TIMEOUT = 30 * SECOND;
     private static final Duration POLL_TIMEOUT = Duration.ofMillis(50);
     private static final int KEYS = 10_000, BURST = 256;
 
     private final KafkaTopic topic;
     private final Order order;
     private final byte[][] values;
-    private final long rate, warmUp, limit;
+    private final long rate, warmUp;
     /** Sequence numbers: first a record for each partition and the backlog, then the warm-up, then the measured records. */
     private final long firstScheduled, firstMeasured, end;
     private final Ledger group, catchUp;
     private final AtomicIntegerArray assigned;
-    private final AtomicLong late = new AtomicLong();
     private final Histogram latencies = new Histogram(3);
     private final List<Thread> readers = new ArrayList<>();
     private volatile long origin;
     private volatile boolean stopped;
-    private volatile Double catchUpSeconds;
     private volatile Throwable failure;
     private final Callback onAcknowledgement = (metadata, error) -> {
         if (error != null) failure = error;
@@ -51,7 +49,6 @@ final class Fleet {
         this.values = values;
         rate = order.number("rate");
         warmUp = order.number("warm-up-ms") * MILLISECOND;
-        limit = order.number("limit-ms") == 0 ? Long.MAX_VALUE : order.number("limit-ms") * MILLISECOND;
         firstScheduled = topic.partitions + order.number("backlog");
         firstMeasured = dueBefore(warmUp);
         end = dueBefore(warmUp + order.number("ms") * MILLISECOND);
@@ -86,14 +83,14 @@ final class Fleet {
         for (var reader : readers) reader.join();
         checkFailure();
         return """
-            {"records":%s,"scheduled":%s,"seconds":%s,"started_ms":%s,"catch_up_seconds":%s,"latency_us":{"p50":%s,"p99":%s,"p999":%s}}"""
-            .formatted(latencies.getTotalCount(), end - firstMeasured, elapsed / 1e9, startedMs, catchUpSeconds,
+            {"records":%s,"scheduled":%s,"seconds":%s,"started_ms":%s,"latency_us":{"p50":%s,"p99":%s,"p999":%s}}"""
+            .formatted(latencies.getTotalCount(), end - firstMeasured, elapsed / 1e9, startedMs,
                 latencies.getValueAtPercentile(50), latencies.getValueAtPercentile(99), latencies.getValueAtPercentile(99.9));
     }
 
     private void followSchedule(KafkaProducer<byte[], byte[]> producer) {
-        long deadline = timeOf(end) + OVERTIME, lateMax = (end - firstMeasured) / 100;
-        for (long now = 0; sent < end && now < deadline && late.get() <= lateMax; ) {
+        long deadline = timeOf(end) + OVERTIME;
+        for (long now = 0; sent < end && now < deadline; ) {
             now = now();
             long due = Math.min(end, dueBefore(now));
             sendUntil(producer, Math.min(due, sent + BURST));
@@ -130,7 +127,6 @@ final class Fleet {
             long sequence = group.verify(record), latency = now - timeOf(sequence);
             if (sequence < firstMeasured) continue;
             own.recordValue(latency / 1000);
-            if (latency > limit) late.incrementAndGet();
         }
     }
 
@@ -139,10 +135,7 @@ final class Fleet {
         while (now() < warmUp) LockSupport.parkNanos(warmUp - now());
         consumer.assign(partitions);
         partitions.forEach(partition -> consumer.seek(partition, 0));
-        while (!stopped) {
-            consumer.poll(POLL_TIMEOUT).forEach(catchUp::verify);
-            if (catchUpSeconds == null && catchUp.records.get() >= dueBefore(now() - CAUGHT_UP_LAG)) catchUpSeconds = (now() - warmUp) / 1e9;
-        }
+        while (!stopped) consumer.poll(POLL_TIMEOUT).forEach(catchUp::verify);
         consumer.close(CloseOptions.timeout(Duration.ZERO));
     }
 
