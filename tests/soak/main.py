@@ -142,6 +142,8 @@ class Soak:
         violations = list(self.healing_violations())
         self.say(f"the cluster is healthy after {dict(self.faults.counts)}")
         self.say(f"the most memory that a broker had in a check was {self.site.memory_peak_mib} MiB")
+        if len(list(self.site.memory_violations(limit_mib=1))) != len(self.site.cluster.brokers):
+            violations.append("the check of memory_bytes does not notice a planted limit of 1 MiB")
         if resources:
             resources.close()
             resources.report()

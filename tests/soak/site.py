@@ -114,12 +114,16 @@ class Site:
     def volume_of(self, broker):
         return self.volumes[self.host_of[broker]]
 
-    def check_memory(self):
+    def memory_violations(self, limit_mib):
         for broker in self.cluster.brokers:
             used_mib = broker.memory_mib()
             self.memory_peak_mib = max(self.memory_peak_mib, used_mib)
-            if used_mib > MEMORY_MIB:
-                raise Broken(f"broker {broker.node} uses {used_mib} MiB, although memory_bytes is {MEMORY_MIB} MiB")
+            if used_mib > limit_mib:
+                yield f"broker {broker.node} uses {used_mib} MiB, although memory_bytes is {limit_mib} MiB"
+
+    def check_memory(self):
+        if violations := list(self.memory_violations(MEMORY_MIB)):
+            raise Broken("\n".join(violations))
 
     def other_cluster(self, name, *settings):
         """A new secured cluster of one broker, which no fault of the network reaches."""
