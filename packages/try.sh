@@ -102,7 +102,7 @@ grep -q 'edited by the operator' "$root/etc/caudal/broker.toml" || wrong "an upg
 unit=$root/usr/lib/systemd/system/caudal.service
 says() { sed -n "s/^$1=//p" "$unit"; }
 [ -e "$root$(says Documentation | sed 's|^file://||')" ] || wrong "the unit's documentation is not installed"
-for page in "$root"/usr/share/doc/caudal/docs/{guides,reference}/*.md; do
+for page in "$root"/usr/share/doc/caudal/{.,docs,docs/guides,docs/reference,examples/*}/*.md; do
     while read -r link; do
         [ -e "$(dirname "$page")/$link" ] || wrong "${page#"$root"} links to $link, which is not installed"
     done < <(grep -oP '\]\(\K[^):#]+(?=[)#])' "$page")
