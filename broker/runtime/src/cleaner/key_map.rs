@@ -31,6 +31,8 @@ pub(super) struct KeyMap {
     free: usize,
     first: Offset,
     end: Offset,
+    /// The offset after the last record that was added.
+    added_to: Offset,
     /// A bit for each offset whose key occurs again later in the range.
     superseded: Vec<u64>,
 }
@@ -47,6 +49,7 @@ impl KeyMap {
             free: slots * 7 / 8,
             first,
             end: Offset(first.0 + offsets as i64),
+            added_to: first,
             superseded: vec![0; offsets.div_ceil(64)],
         }
     }
@@ -67,11 +70,14 @@ impl KeyMap {
         std::hint::black_box(keys.fold(0, |any, key| any | self.slots[key.slot] as u32));
     }
 
-    /// Adds a record; offsets must ascend. If the map is full, its range ends before this record.
+    /// Adds a record, unless it or a later one was added before. If the map is full, its range ends before this record.
     pub(super) fn insert(&mut self, key: Hashed, offset: Offset) {
-        if !(self.first..self.end).contains(&offset) {
+        // A clean file can end inside a batch. The next read then returns that whole batch, and a record that is added twice
+        // would supersede itself.
+        if !(self.added_to..self.end).contains(&offset) {
             return;
         }
+        self.added_to = offset.plus(1);
         let at = self.find(key);
         match (self.slots[at] as u32).checked_sub(1) {
             Some(older) => self.superseded[older as usize / 64] |= 1 << (older % 64),
@@ -133,6 +139,19 @@ mod tests {
             for key in 0..40 {
                 prop_assert_eq!(map.is_superseded(&[key], Offset(99)), mapped.contains(&key));
             }
+        }
+    }
+
+    #[test]
+    fn records_that_are_read_twice_supersede_nothing() {
+        let mut map = KeyMap::new(&KeyMapConfig { bytes: 1024, secret: [1; 16] }, Offset(0), Offset(4));
+        let keys = [b"a", b"b", b"b", b"c"];
+        // A clean file has what was left of the first three records, and a segment has their whole batch.
+        for offset in [0, 2, 0, 1, 2, 3] {
+            map.insert(map.hash(keys[offset]), Offset(offset as i64));
+        }
+        for offset in [0, 2, 3] {
+            assert!(!map.is_superseded(keys[offset], Offset(offset as i64)), "offset {offset}");
         }
     }
 

@@ -9,7 +9,7 @@ use caudal_harness::lying_fs::ROOT;
 use caudal_harness::suite::size;
 
 use super::*;
-use crate::compaction::cluster::home;
+use crate::compaction::cluster::{LARGE_MAP, home};
 use crate::rot::{AtOnce, segments};
 
 impl Cluster {
@@ -198,4 +198,40 @@ fn a_changed_byte_of_a_clean_file_costs_at_most_its_block_and_is_never_served() 
         fs.flip(path, at as u64, 1 << (at % 8)).expect("a file");
     }
     assert!(intact.len() == 3 && losses > 30, "{losses} bytes of blocks were changed");
+}
+
+#[test]
+fn a_fetched_file_that_ends_inside_a_batch_loses_no_record() {
+    let mut cluster = cluster(3, &[]);
+    let [_, follower, _] = cluster.roles();
+    // The map is full after three keys.
+    cluster.key_map.bytes = 4 * 16;
+    cluster.held.insert(follower);
+    cluster.produce(cluster.batch(&["a", "b", "c", "d", "e"], Some(10)));
+    cluster.until("a run is due", |cluster| cluster.has_task(follower));
+    while cluster.reader(follower).clean_pieces().is_empty() {
+        assert!(cluster.clean(follower));
+    }
+    assert_eq!(cluster.reader(follower).clean_pieces()[0].next, Offset(3));
+
+    let fs = Arc::clone(&cluster.world.hosts[follower].fs);
+    let path = cluster.clean_files(follower, partition()).remove(0);
+    let file = fs.open(&path, OpenMode::Read).expect("a clean file");
+    let mut bytes = vec![0; file.len().expect("a clean file") as usize];
+    file.read_at(&mut bytes, 0).expect("a clean file");
+    let value = bytes.windows(10).position(|window| window == [b'v'; 10]).expect("a value");
+    fs.flip(&path, value as u64, 1).expect("a clean file");
+    cluster.scrub(follower, partition());
+    cluster.until("the follower has fetched the damaged records", |cluster| {
+        cluster.reader(follower).clean_pieces()[0].mapped_to == Offset(0)
+    });
+
+    // The next run reads the first three records from the fetched file, and again with their batch in the segment.
+    cluster.key_map = LARGE_MAP;
+    cluster.held.clear();
+    cluster.until("the follower has cleaned the batch", |cluster| {
+        cluster.reader(follower).clean_status().clean_end >= Offset(5)
+    });
+    assert_eq!(cluster.offsets(follower).expect("an intact log"), [0, 1, 2, 3, 4]);
+    cluster.finish();
 }
