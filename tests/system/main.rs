@@ -38,6 +38,7 @@ mod kill;
 mod kinesis;
 mod leftovers;
 mod links;
+mod load_balancer;
 mod memory;
 mod migrate;
 mod outages;

@@ -15,6 +15,7 @@
 //! | [`access`] | authenticate, check a permission, users, ACLs |
 //! | [`transactions`] | transactional producers, their offsets, and administration |
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
+//! | [`redirect`] | end a connection, so that its client reaches another broker |
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
 //! The calls of [`records`] serve the partitions that this broker leads; `relay` serves any partition. `statistics` has sizes, rates
@@ -38,6 +39,7 @@ pub mod limits;
 pub mod listener;
 pub mod queues;
 pub mod records;
+pub mod redirect;
 mod relay;
 mod remote;
 pub mod schemas;

@@ -306,6 +306,10 @@ pub const ELECTION_WAIT_MS: u64 = 5_000;
 /// Calls in progress on a connection to another broker, which accepts twice as many. Further calls open another connection.
 pub const CALLS_PER_CONNECTION_MAX: usize = 512;
 
+/// How long an isolated or withdrawn broker keeps an HTTP connection at least. A client that has no other broker must not need a
+/// login for each request.
+pub const RECONNECT_MS: u64 = 5_000;
+
 /// A broker that has been down for this long is not waited for. One that is merely slow counts as down for a shorter time.
 pub const DEAD_AFTER_MS: u64 = 5_000;
 

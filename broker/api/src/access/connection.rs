@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll};
 
 use caudal_broker_base::refusal::Refusal;
@@ -36,6 +37,10 @@ pub struct ClientConnection {
     pub(crate) closer: Arc<Closer>,
     pub(crate) outstanding: Arc<Outstanding>,
     pub(crate) origin: Arc<Origin>,
+    /// In monotonic milliseconds.
+    pub(crate) accepted_ms: u64,
+    /// Whether [`RequestContext::close_when_redirecting`] was called for it.
+    pub(crate) is_watched: AtomicBool,
     proven: Mutex<Proven>,
 }
 
@@ -49,9 +54,10 @@ struct Proven {
 impl RequestContext {
     /// Registers a new connection of a listener. If clients must authenticate, it is closed unless it does so in time.
     pub fn accept(&self, listener: &'static str, connection: &Connection) -> ClientConnection {
-        let client = ClientConnection::new(listener, connection);
+        let accepted_ms = self.clock.now().mono_ms;
+        let client = ClientConnection { accepted_ms, ..ClientConnection::new(listener, connection) };
         if !matches!(client.proof, Proof::Broker | Proof::Operator) {
-            self.security.unproven.add(&client.closer, self.clock.now().mono_ms);
+            self.security.unproven.add(&client.closer, accepted_ms);
         }
         client
     }
@@ -103,7 +109,16 @@ impl ClientConnection {
         outstanding: Arc<Outstanding>,
     ) -> ClientConnection {
         let origin = Arc::new(Origin::new(anonymous.address, Arc::clone(&closer)));
-        ClientConnection { anonymous, proof, closer, outstanding, origin, proven: Mutex::default() }
+        ClientConnection {
+            anonymous,
+            proof,
+            closer,
+            outstanding,
+            origin,
+            accepted_ms: 0,
+            is_watched: AtomicBool::new(false),
+            proven: Mutex::default(),
+        }
     }
 
     /// Lets the client log in without TLS.

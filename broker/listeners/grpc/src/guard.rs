@@ -64,6 +64,12 @@ where
             // The router responds that there is no such service, and does not read the request.
             return Box::pin(self.service.call(request));
         }
+        // Only the clients of extensions know a single address. Those of Caudal's own API find other brokers by themselves.
+        if route.is_some()
+            && let Some(client) = request.extensions().get::<Arc<ClientConnection>>()
+        {
+            self.context.close_when_redirecting(client);
+        }
         let (mut guarded, clock) = (self.clone(), self.context.clock());
         let method = route.as_ref().map_or_else(|| counted::method(request.uri().path()), |it| it.counter);
         let (is_stream, since) = (self.extensions.methods()[method].is_stream, clock.micros());

@@ -17,7 +17,7 @@ use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::listener::{GrpcMethod, RestCall};
 use serde_json::json;
 use tonic::body::Body;
-use tonic::codegen::http::header::{RETRY_AFTER, WWW_AUTHENTICATE};
+use tonic::codegen::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
 use tonic::{Code, Status};
@@ -38,7 +38,27 @@ pub(crate) fn is_not_grpc(request: &Request<Body>) -> bool {
         || (!header(headers, "content-type").starts_with("application/grpc") && browsers::is_browser(headers))
 }
 
+/// Also ends the connection if its client should use another broker.
 pub(crate) async fn respond(
+    context: &RequestContext,
+    extensions: &Extensions,
+    hosts: &[String],
+    request: Request<Body>,
+) -> Response<Body> {
+    let client = request.extensions().get::<Arc<ClientConnection>>().cloned();
+    let is_http2 = request.version() == Version::HTTP_2;
+    if is_http2 && let Some(client) = &client {
+        // tonic cannot shut down one HTTP/2 connection gracefully.
+        context.close_when_redirecting(client);
+    }
+    let mut response = route(context, extensions, hosts, request).await;
+    if !is_http2 && client.is_some_and(|client| context.should_reconnect(&client)) {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+async fn route(
     context: &RequestContext,
     extensions: &Extensions,
     hosts: &[String],

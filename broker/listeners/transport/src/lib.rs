@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
-use caudal_broker_api::budget::Sizing;
 use caudal_broker_api::listener::{Accepted, Connection, Serving, Task};
 use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 pub use self::body::{BodyError, NextPart, Reply, ResponseBody};
 
@@ -39,6 +39,7 @@ pub fn serve(
     mut connections: Accepted,
 ) -> Serving {
     Box::pin(async move {
+        let context = Arc::new(context);
         let (all, mut stopping) = (watch::Sender::new(()), pin!(context.stopping()));
         while let Some(connection) = tokio::select! {
             connection = connections.recv() => connection.transpose()?,
@@ -49,7 +50,7 @@ pub fn serve(
                 Arc::clone(&handler),
                 client,
                 connection,
-                context.sizing(),
+                Arc::clone(&context),
                 all.subscribe(),
             )));
         }
@@ -63,12 +64,28 @@ async fn serve_connection(
     handler: Arc<dyn Handler>,
     client: Arc<ClientConnection>,
     connection: Connection,
-    sizing: Sizing,
+    context: Arc<RequestContext>,
     mut shutdown: watch::Receiver<()>,
 ) {
-    let service = service_fn(move |request| -> Task<Result<_, Infallible>> {
+    let sizing = context.sizing();
+    let redirected = Arc::new(Notify::new());
+    let service = service_fn(|request: Request<Incoming>| -> Task<Result<_, Infallible>> {
+        let is_http2 = request.version() == Version::HTTP_2;
         let responding = Arc::clone(&handler).respond(Arc::clone(&client), request);
-        Box::pin(async move { Ok(responding.await) })
+        let context = Arc::clone(&context);
+        let client = Arc::clone(&client);
+        let redirected = Arc::clone(&redirected);
+        Box::pin(async move {
+            let mut response = responding.await;
+            if context.should_reconnect(&client) {
+                if is_http2 {
+                    redirected.notify_one();
+                } else {
+                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                }
+            }
+            Ok(response)
+        })
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder
@@ -90,6 +107,7 @@ async fn serve_connection(
     tokio::select! {
         _ = &mut serving => return,
         _ = shutdown.changed() => serving.as_mut().graceful_shutdown(),
+        () = redirected.notified() => serving.as_mut().graceful_shutdown(),
     }
     let _ = serving.await;
 }
