@@ -9,6 +9,7 @@ from tests.kinesis import scenario
 from tests.kinesis.sdks import Account, Boto3, Failed
 from tests.pubsub.history import data_of
 from tests.pubsub.programs import KEYS_PER_DRIVER, Drivers
+from tests.soak.load_balancer import load_balancer
 from tests.soak.site import USER
 from tests.soak.workload import Workload, Writes
 
@@ -17,7 +18,7 @@ NATIVE_TOPIC = "shop.events"
 
 
 class PubsubLoad(Workload):
-    """The client knows one endpoint: the first host, whose broker is never removed."""
+    """The client knows one endpoint: a load balancer. It leaves a broker that half works only if that broker closes its connection."""
 
     def __init__(self, site):
         super().__init__(site)
@@ -26,7 +27,7 @@ class PubsubLoad(Workload):
         key = str(site.directory / "pubsub.json")
         site.door.must("user", "key", USER, "--for", "pubsub", "--file", key)
         self.drivers = site.stack.enter_context(Drivers("python", site.directory))
-        endpoint = Remote(site.binary, site.door.address.split(",")[0])
+        endpoint = Remote(site.binary, site.stack.enter_context(load_balancer(site)))
         self.driver = self.drivers.start(endpoint, {"GOOGLE_APPLICATION_CREDENTIALS": key, "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": str(site.ca)})
         self.driver.send("subscription", SUBSCRIPTION, TOPIC)
         self.driver.send("subscribe", SUBSCRIPTION)
