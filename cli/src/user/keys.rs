@@ -84,7 +84,7 @@ pub(super) async fn create(context: &Context, args: Args) -> Result<(), Failure>
     }
     context.note(&format!(
         "wrote key {} of {name} to {path}: set {variable} to its path, and give the client a \
-         broker's address and the CA from `caudal security authority --pem`",
+         broker's address and CA (by default, that of `caudal security authority --pem`)",
         key.id
     ));
     Ok(())
