@@ -19,6 +19,8 @@ pub struct TierProgress {
     pub stable_bytes: u64,
     /// The local files, the oldest first.
     pub files: Vec<SegmentFacts>,
+    /// Whether they have damaged records that no responding replica has on its disk.
+    pub has_lost_records: bool,
     pub evidence: RemoteEvidence,
 }
 
@@ -103,12 +105,14 @@ impl Log {
         let reader = self.reader();
         let stable_bytes =
             reader.bytes_from(reader.first_pending()).saturating_sub(reader.bytes_from(stable));
+        let (_, lost) = reader.damaged_and_lost();
         TierProgress {
             head: self.start.head,
             local_start: reader.local_start(),
             stable,
             stable_bytes,
             files: self.retained(),
+            has_lost_records: !lost.is_empty(),
             evidence: std::mem::take(&mut self.shared.evidence.lock()),
         }
     }

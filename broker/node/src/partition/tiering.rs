@@ -178,6 +178,10 @@ impl Partition {
         });
         let Some(schedule) = &mut live.tier_schedule else { return };
         schedule.eviction_hold.observe(now.mono_ms, &followers);
+        // No follower can copy a lost record. It can only start a new log after it, once the leader has evicted that file.
+        if progress.has_lost_records {
+            return;
+        }
         if let Some((wanted, applied)) = order.evict {
             let allowed = schedule.eviction_hold.limit(&progress.files, wanted);
             order.evict = (allowed > first_on_disk(progress)).then_some((allowed, applied));
