@@ -73,12 +73,14 @@ impl Cluster {
             return;
         };
         let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
+        // The controller may have planned a move just before a broker joined.
+        let remaining = self.remaining_members(&before).min(self.remaining_members(&catalog));
         for (id, placement) in catalog.topics().flat_map(|topic| topic.placements()) {
             let previous = before.placement_of(id);
             if previous != Some(placement) {
                 self.observed.nodes.extend(placement.all().map(|(node, replica)| (replica.0, node)));
                 if id != PartitionId::CONTROL {
-                    self.observe_placement(id, previous.unwrap_or(placement), placement);
+                    self.observe_placement(id, previous.unwrap_or(placement), placement, remaining);
                 }
             }
         }
@@ -108,11 +110,17 @@ impl Cluster {
         }
     }
 
+    /// The number of members that are neither being removed nor replaced.
+    fn remaining_members(&self, catalog: &Catalog) -> usize {
+        catalog.members().filter(|it| !it.removing && !self.observed.replaced.contains(&it.id)).count()
+    }
+
     fn observe_placement(
         &mut self,
         id: PartitionId,
         before: &PartitionPlacement,
         after: &PartitionPlacement,
+        remaining: usize,
     ) {
         self.note(format!("  {id}: {}", describe(after)));
         if before.wanted() != after.wanted() {
@@ -121,11 +129,6 @@ impl Cluster {
             self.observed.copies +=
                 after.wanted().iter().filter(|new| before.all().all(|old| old != **new)).count();
         }
-        let remaining = self
-            .catalog
-            .members()
-            .filter(|it| !it.removing && !self.observed.replaced.contains(&it.id))
-            .count();
         let least = match self.observed.requested_factors.get(&id) {
             Some(factor) => *factor,
             None if id.topic == TopicId::GROUPS && remaining < 3 => 1,
