@@ -132,7 +132,8 @@ pub const PEER_MESSAGES_IN_FLIGHT: usize = 64;
 /// send buffer while the follower syncs the others.
 pub const CATCH_UP_MESSAGES_IN_FLIGHT: usize = 4;
 
-/// Seconds for which entries may block a partition because most voters have no space for them. Then its leader gives them up.
+/// Seconds for which entries may block a partition, because most voters have no space for them or its leader cannot read them.
+/// Then the leader asks another replica to take over.
 pub const STUCK_SECONDS: u64 = 3;
 
 /// Batches of unknown producers whose retry a partition waits for. Beyond that, some producers must retry more than once.

@@ -1,4 +1,4 @@
-//! Disks lose acknowledged entries: some that the durable mark does not cover yet, or a whole segment.
+//! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
 use std::path::Path;
 
@@ -84,4 +84,87 @@ fn a_leader_feeds_a_new_replica_through_a_repaired_segment_in_which_a_term_began
     let after = world.probe(replaced, partition).expect("a replica");
     assert!(after.replica > before.replica && after.last >= before.last, "{:?}", after.last);
     assert_eq!(world.leader(partition), Some(repaired));
+}
+
+impl World {
+    /// Stops all brokers after the leader has appended a batch that only `holders` of its followers have received, and
+    /// corrupts the leader's copy. Returns the hosts, beginning with the leader and the holders.
+    fn corrupt_uncommitted_batch(&mut self, partition: PartitionId, holders: usize) -> Vec<usize> {
+        let leader = self.leader(partition).expect("a leader");
+        let hosts: Vec<usize> = (0..self.hosts.len()).map(|n| (leader + n) % self.hosts.len()).collect();
+        for at in &hosts[1 + holders..] {
+            self.crash_as(*at, Crash::ProcessDies);
+        }
+        self.hand_over(leader, partition, Acks::All);
+        // The durable mark must cover the batch, or it would be truncated as an incomplete write.
+        self.pulses(30);
+        let end = SEGMENT_HEADER_BYTES + self.reader_at(leader, partition).expect("a log").bytes();
+        for at in &hosts[..=holders] {
+            self.hosts[*at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
+            self.crash_as(*at, Crash::ProcessDies);
+        }
+        let fs = &*self.hosts[leader].fs;
+        let home = paths::partition_home(Path::new("/data"), partition);
+        let segments = crate::rot::segments(fs, &home).expect("a log");
+        fs.flip(&segments[0], end - 1, 1).expect("a segment");
+        hosts
+    }
+
+    /// Starts these hosts, of which only the first can win an election. It cannot commit, and must not call another election.
+    fn elect_blocked_leader(&mut self, partition: PartitionId, hosts: &[usize]) {
+        hosts.iter().for_each(|at| self.start(*at));
+        self.pulses(60);
+        let elected = self.probe(hosts[0], partition).expect("a replica");
+        assert!(elected.leads && !elected.ready, "{elected:?}");
+        self.pulses(100);
+        assert_eq!(self.probe(hosts[0], partition), Some(elected));
+    }
+
+    /// Checks that the partition accepts writes, and that this host has an intact copy of its records. Returns their number.
+    fn records_after_recovery(&mut self, partition: PartitionId, at: usize) -> u32 {
+        assert!(self.is_acknowledged(partition));
+        self.pulses(60);
+        let probe = self.probe(at, partition).expect("a replica");
+        let leader = self.leader(partition).and_then(|leader| self.probe(leader, partition));
+        assert_eq!(Some(probe.last), leader.map(|leader| leader.last));
+        let reader = self.reader_at(at, partition).expect("a log");
+        let (mut next, mut records) = (probe.first, 0);
+        while next <= probe.last {
+            for entry in reader.entries(next, probe.last.next(), usize::MAX).expect("intact entries") {
+                records += entry.count;
+                next = entry.index.next();
+            }
+        }
+        assert!(self.wrong.is_empty(), "{:?}", self.wrong);
+        records
+    }
+}
+
+#[test]
+fn a_leader_is_replaced_if_only_it_has_a_damaged_uncommitted_batch() {
+    for memory in [false, true] {
+        let (mut world, partition) = (three(memory), partition_id(0));
+        assert!(world.is_acknowledged(partition));
+        let hosts = world.corrupt_uncommitted_batch(partition, 0);
+        world.elect_blocked_leader(partition, &hosts[..2]);
+        world.start(hosts[2]);
+        world.pulses(60);
+        assert_eq!(world.records_after_recovery(partition, hosts[0]), 2, "the damaged batch is truncated");
+    }
+}
+
+#[test]
+fn a_leader_is_replaced_by_a_follower_that_has_its_damaged_uncommitted_batch() {
+    // This seed has five replicas.
+    let (mut world, partition) = (World::new(5, 5), partition_id(0));
+    world.found();
+    world.network.faulty = false;
+    world.pulses(30);
+    assert!(world.is_acknowledged(partition));
+    let hosts = world.corrupt_uncommitted_batch(partition, 1);
+    world.elect_blocked_leader(partition, &[hosts[0], hosts[2], hosts[3]]);
+    world.start(hosts[1]);
+    world.pulses(60);
+    assert_eq!(world.leader(partition), Some(hosts[1]));
+    assert_eq!(world.records_after_recovery(partition, hosts[0]), 3, "the damaged batch is repaired");
 }

@@ -18,8 +18,17 @@ use super::replica::Replica;
 use super::store::PendingRead;
 use crate::limits::{CATCH_UP_MESSAGES_IN_FLIGHT, PEER_MESSAGES_IN_FLIGHT};
 
-/// The followers that catch up from the disk, each with the last entry that was sent to it or requested for it.
-pub(super) type CatchingUp = BTreeMap<u64, Index>;
+/// The followers that catch up from the disk.
+pub(super) type CatchingUp = BTreeMap<u64, CatchUp>;
+
+/// The state of a follower that catches up from the disk.
+#[derive(Debug, Default)]
+pub(super) struct CatchUp {
+    /// The last entry that was sent to it or requested for it.
+    last: Index,
+    /// Whether the latest read for it has failed.
+    is_blocked: bool,
+}
 
 /// Entries to read from the log for a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +76,7 @@ impl Replica {
             if !self.catching_up.contains_key(&id) {
                 self.raw_mut().raft.adjust_max_inflight_msgs(id, 1);
             }
-            let last = self.catching_up.entry(id).or_default();
+            let last = &mut self.catching_up.entry(id).or_default().last;
             *last = from.max(*last);
         }
         self.reading.push((from, context));
@@ -94,10 +103,16 @@ impl Replica {
         }
         raw.mut_store().forget_fetched();
         for id in waiting {
+            self.catching_up.entry(id).and_modify(|catch_up| catch_up.is_blocked = !read);
             if let Some(next) = self.next_index(id).filter(|next| *next > from) {
                 self.continue_catch_up(id, next, window);
             }
         }
+    }
+
+    /// Whether a follower needs an entry that this leader cannot read.
+    pub fn is_blocked(&self, follower: ReplicaId) -> bool {
+        self.catching_up.get(&follower.0).is_some_and(|catch_up| catch_up.is_blocked)
     }
 
     /// Sets the window of a follower that was just sent entries from the disk, and needs `next` now.
@@ -127,7 +142,7 @@ impl Replica {
             _ => return Class::Control,
         }
         let matched = self.matched(ReplicaId(message.to));
-        let Some(last) = self.catching_up.get_mut(&message.to) else { return Class::Appends };
+        let Some(CatchUp { last, .. }) = self.catching_up.get_mut(&message.to) else { return Class::Appends };
         if matched < *last {
             *last = message.entries.last().map_or(*last, |entry| Index(entry.index).max(*last));
             return Class::Bulk;

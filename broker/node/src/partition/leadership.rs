@@ -8,6 +8,7 @@ use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_proto::peer;
 
+use super::repairs::candidates_after_damage;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{Change, Follower, Replica};
 use crate::event::Effect;
@@ -27,7 +28,7 @@ pub(super) struct Leadership {
     slow: BTreeSet<ReplicaId>,
     /// Ticks without hearing from a majority while it leads.
     cut_off: u64,
-    /// Seconds in which nothing was committed because most voters have no room for it.
+    /// Seconds in which nothing was committed, although it could be under another leader.
     stuck: u64,
     /// The last status that was sent to the other brokers.
     told: Option<peer::PartitionStatus>,
@@ -219,19 +220,28 @@ impl OpenReplica {
         }
     }
 
-    /// Called once a second. If most voters ran out of space, entries that they cannot write block the log. Then a replica
-    /// without these entries should lead, and the log goes on without them. Their producers try again, and get the refusal for
-    /// full disks.
+    /// Called once a second. Asks another replica to lead if entries block the log:
+    ///
+    /// * Most voters have no space for them. The log continues without them; their producers retry, and get the error for full
+    ///   disks.
+    /// * They are damaged here. Only committed segments are repaired, so this leader would never send them.
     fn replace_if_stuck(&mut self, followers: &[Follower]) {
         let commit = self.replica.commit();
         let waits = commit < self.replica.last_index() && commit == self.leadership.commit_before;
-        if !(self.replica.is_leader() && waits) || self.full_disks.majority_has_room(&self.replica, true) {
+        let candidates = if !(self.replica.is_leader() && waits) {
+            Vec::new()
+        } else if self.full_disks.majority_has_room(&self.replica, true) {
+            candidates_after_damage(&self.replica, followers)
+        } else {
+            followers.to_vec()
+        };
+        if candidates.is_empty() {
             self.leadership.stuck = 0;
             return;
         }
         self.leadership.stuck += 1;
         if self.leadership.stuck.is_multiple_of(STUCK_SECONDS) {
-            self.tell_next_to_stand(followers, self.leadership.stuck / STUCK_SECONDS - 1);
+            self.tell_next_to_stand(&candidates, self.leadership.stuck / STUCK_SECONDS - 1);
         }
     }
 

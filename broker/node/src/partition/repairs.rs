@@ -8,7 +8,7 @@ use caudal_proto::batch::Header;
 use caudal_proto::peer;
 
 use super::{Partition, new_message};
-use crate::consensus::Follower;
+use crate::consensus::{Follower, Replica};
 use crate::event::Output;
 use crate::shard_state::ShardState;
 
@@ -31,6 +31,26 @@ fn has_them(follower: &Follower, kept: Index, (first, last): (Index, Index)) -> 
         matched if follower.active && matched > Index(0) && kept >= last => Elsewhere::Nowhere,
         _ => Elsewhere::Unsaid,
     }
+}
+
+/// The voters that can win an election if a leader cannot commit, because followers need entries that it cannot read. Without
+/// any, the leader stays: it may still serve reads, which it could not after another election.
+pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) -> Vec<Follower> {
+    let is_majority =
+        |has: &dyn Fn(ReplicaId) -> bool| leader.by_majority(|id| Index(u64::from(has(id)))) > Index(0);
+    let active = followers.iter().filter(|follower| follower.voter && follower.active);
+    let (blocked, others): (Vec<Follower>, Vec<Follower>) =
+        active.partition(|follower| leader.is_blocked(follower.replica));
+    let is_among = |list: &[Follower], id: ReplicaId| list.iter().any(|follower| follower.replica == id);
+    if blocked.is_empty() || is_majority(&|id| id == leader.id() || is_among(&others, id)) {
+        return Vec::new();
+    }
+    if is_majority(&|id| is_among(&blocked, id)) {
+        // A majority lacks the entries, so they are not committed, and the next leader truncates them.
+        return blocked;
+    }
+    // The winner needs this replica's vote, and so its whole log. It then sends its own copy of the entries.
+    others.into_iter().filter(|follower| follower.matched >= leader.last_index()).collect()
 }
 
 impl Partition {
