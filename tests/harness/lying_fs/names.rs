@@ -27,8 +27,10 @@ impl Pending {
     /// Whether it is about names in folders that one of the changes makes or removes.
     fn is_below(&self, changes: &[(PathBuf, Option<Node>)]) -> bool {
         let names = self.changes.iter().map(|(name, _)| name);
+        // A renamed directory brings its own contents, whatever had its new name before.
         names
             .flat_map(|name| name.ancestors().skip(1))
+            .filter(|folder| self.changes.iter().all(|(at, _)| at != folder))
             .any(|folder| changes.iter().any(|(at, _)| at == folder))
     }
 
