@@ -244,7 +244,10 @@ impl World {
         let topic = catalog.and_then(|catalog| catalog.topic_by_id(id.topic));
         let placement = topic.and_then(|topic| topic.partitions.get(id.partition as usize));
         let here = placement.and_then(|placement| placement.all().find(|(home, _)| *home == node(at)));
-        here.is_none_or(|(_, replica)| replica <= *newest)
+        // A start that replays a replacement may close the old log when its catalog already has the new replica.
+        let records = MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default();
+        let has_old_log = records.get(&id).is_none_or(|record| record.replica_id <= newest.0);
+        has_old_log || here.is_none_or(|(_, replica)| replica <= *newest)
     }
 
     /// Whether a partition's only replica was on a broker that does not know any more whether it ever had an entry.
