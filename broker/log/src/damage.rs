@@ -25,6 +25,10 @@ pub struct Hole {
 }
 
 impl Hole {
+    pub(crate) fn has(&self, index: Index) -> bool {
+        (self.first_index..=self.last_index).contains(&index)
+    }
+
     /// The damaged offsets, if there are any.
     pub fn offsets(&self) -> Option<OffsetRange> {
         (self.next_offset > self.first_offset)

@@ -182,15 +182,31 @@ impl ProducerFold {
         }
     }
 
-    /// Adds what a repaired segment knows about the producers whose transactions are open here, and returns it.
-    pub(super) fn add_repaired(&mut self, repaired: &ProducerFold) -> Vec<ProducerFrame> {
+    /// Forgets the producers whose open transactions have ended later in the log.
+    pub(super) fn forget_ended(&mut self, has_ended: impl Fn(i64) -> bool) {
+        self.producers
+            .retain(|id, batches| batches.back().is_none_or(|last| last.open.is_none() || !has_ended(*id)));
+    }
+
+    /// Adds the batches of a repaired segment that are later than those known here, and returns them.
+    pub(super) fn add_repaired(
+        &mut self,
+        repaired: &ProducerFold,
+        was_hidden: impl Fn(Index) -> bool,
+    ) -> Vec<ProducerFrame> {
         let mut batches = repaired.batches();
-        batches.retain(|batch| {
-            let last = self.producers.get(&batch.producer_id).and_then(|batches| batches.back());
-            last.is_some_and(|last| last.open.is_some() && last.index < batch.index)
+        batches.retain(|batch| match self.last_index(batch.producer_id) {
+            Some(last) => last < batch.index,
+            // A producer whose last batch was readable has expired, and may have written again before that.
+            None => repaired.last_index(batch.producer_id).is_some_and(&was_hidden),
         });
         batches.iter().for_each(|batch| self.push(*batch));
         batches
+    }
+
+    /// The index of a producer's last batch.
+    fn last_index(&self, id: i64) -> Option<Index> {
+        Some(self.producers.get(&id)?.back()?.index)
     }
 
     /// A copy without the batches after an index. It may lack older batches that were already forgotten.

@@ -20,6 +20,7 @@ use self::lost_entries::replacements;
 use self::sources::Sources;
 use super::contents::Contents;
 use super::gather::Gather;
+use super::outcomes::Outcome;
 use super::producers::{ProducerFold, ProducerFrame};
 use super::recovery::is_misplaced;
 use super::segment::{Sealed, SegmentHeader};
@@ -151,7 +152,13 @@ impl Rebuild {
             Ok(None) if self.has_old_content() => match self.finish() {
                 Ok(()) => {
                     let sealed = Box::new(Sealed::new(self.stretch.header, &self.contents));
-                    let Contents { terms, producers, .. } = self.contents;
+                    let Contents { terms, mut producers, .. } = self.contents;
+                    // A producer that has been forgotten since its marker must not return with an open transaction.
+                    let reader = Reader::new(self.shared);
+                    let end = self.stretch.goal.next_offset;
+                    producers.forget_ended(|id| {
+                        matches!(reader.outcome(id, end), Ok(Some(Outcome::Marker { .. })))
+                    });
                     Ok(Progress::Built(Built { sealed, terms, producers }))
                 }
                 Err(error) => Err(self.fail(error)),
@@ -294,7 +301,12 @@ impl Log {
     /// Adds the damage that was found when the log was opened.
     pub fn note_holes(&self, holes: &[Hole]) {
         let mut damaged = self.shared.damaged_entries();
-        holes.iter().for_each(|hole| damaged.note(hole.first_index));
+        holes.iter().for_each(|hole| damaged.note_hole(*hole));
+    }
+
+    /// Whether a pending repair may reveal batches of producers that the log does not know.
+    pub fn awaits_hidden_batches(&self) -> bool {
+        self.shared.damaged_entries().awaits_hidden_batches()
     }
 
     /// Whether any entry is known to be damaged.
@@ -419,11 +431,12 @@ impl Log {
         damaged.find(first, next);
     }
 
-    /// Notes that a rebuilt file was installed. Returns the batches and markers of open transactions that damage had hidden.
+    /// Notes that a rebuilt file was installed. Returns the producers' latest batches and markers that damage had hidden.
     pub fn installed(&mut self, stretch: &Stretch, built: Built) -> Vec<ProducerFrame> {
         let Built { sealed, terms, producers } = built;
-        let found = self.active.base_producers.add_repaired(&producers);
-        self.active.contents.producers.add_repaired(&producers);
+        let was_hidden = |index| self.shared.damaged_entries().was_hidden(index);
+        let found = self.active.base_producers.add_repaired(&producers, was_hidden);
+        self.active.contents.producers.add_repaired(&producers, was_hidden);
         // The next start takes the producers from the newest index file.
         self.roll |= !found.is_empty() && !self.active.contents.is_empty();
         let (sequence, tip) = (sealed.header.sequence, sealed.tip);

@@ -78,6 +78,20 @@ impl Script {
         self.entry(Kind::Batch, 2, 5, payload(2, 4, 10, Some(producer)))
     }
 
+    /// The first batch of a producer's transaction.
+    pub(super) fn transactional(&mut self, id: i64) -> Entry {
+        let mut builder = Builder::new();
+        builder.push(5, None, Some(b"value"), []).unwrap();
+        let batch = builder.finish_transactional(Codec::None, Producer { id, epoch: 1, sequence: 0 });
+        self.entry(Kind::Batch, 1, 5, batch.unwrap())
+    }
+
+    /// The marker that commits a producer's first transaction.
+    pub(super) fn marker(&mut self, producer_id: i64) -> Entry {
+        let marker = caudal_proto::batch::Marker { producer_id, epoch: 1, commit: true, number: 1 };
+        self.entry(Kind::Batch, 1, 5, marker.to_batch(5))
+    }
+
     pub(super) fn noop(&mut self) -> Entry {
         self.entry(Kind::Noop, 0, -1, Bytes::new())
     }

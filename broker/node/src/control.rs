@@ -353,6 +353,13 @@ impl Node {
         partition.map_or(Elsewhere::Perhaps, |partition| partition.elsewhere(run, &self.shard.down))
     }
 
+    /// Sets whether a pending repair may reveal batches of producers that the replica here does not know.
+    pub fn set_awaits_hidden_batches(&mut self, id: PartitionId, awaits: bool) {
+        if let Some(partition) = self.partitions.get_mut(&id) {
+            partition.set_awaits_hidden_batches(awaits);
+        }
+    }
+
     /// The catalog as a snapshot; empty on other shards.
     pub fn control_state(&self) -> Bytes {
         self.control.as_ref().map(|control| control.catalog.snapshot()).unwrap_or_default()

@@ -119,6 +119,8 @@ enum ReplicaState {
 struct OpenReplica {
     replica: Replica,
     producers: Producers,
+    /// Whether `producers` may lack damaged batches until their repair. It could not recognize their retries.
+    awaits_hidden_batches: bool,
     waiters: Waiters,
     participation: transactions::Participation,
     uncommitted: Uncommitted,
@@ -322,6 +324,7 @@ impl OpenReplica {
             (replica_start.group.start, replica_start.group.commit, replica_start.group.last_index);
         Ok(OpenReplica {
             producers: producers_at(replica_start.producers, commit, last),
+            awaits_hidden_batches: false,
             replica: Replica::new(raft_start(replica_start.group), seed)?.with_recent_budget(&shard.recent),
             waiters: Waiters::default(),
             participation: transactions::Participation::default(),

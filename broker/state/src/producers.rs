@@ -244,7 +244,7 @@ impl Producers {
 
     /// Adds a committed batch that damage had hidden, if nothing later of its producer is known.
     pub fn fold_repaired(&mut self, frame: ProducerFrame) {
-        if self.known.get(&frame.producer_id).is_some_and(|known| known.last().index < frame.index) {
+        if self.known.get(&frame.producer_id).is_none_or(|known| known.last().index < frame.index) {
             let folded = std::mem::replace(&mut self.folded, frame.index.prev());
             self.fold(frame);
             self.folded = self.folded.max(folded);

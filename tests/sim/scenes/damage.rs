@@ -4,8 +4,10 @@ use std::path::Path;
 
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
 use caudal_broker::log::{Fs, MetaLog, OpenMode, paths};
+use caudal_broker::refusal::Refusal;
 
 use super::*;
+use crate::network::Letter;
 
 #[test]
 fn a_follower_that_lost_entries_above_its_durable_mark_is_replaced() {
@@ -98,16 +100,39 @@ impl World {
         self.hand_over(leader, partition, Acks::All);
         // The durable mark must cover the batch, or it would be truncated as an incomplete write.
         self.pulses(30);
-        let end = SEGMENT_HEADER_BYTES + self.reader_at(leader, partition).expect("a log").bytes();
-        for at in &hosts[..=holders] {
-            self.hosts[*at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
+        self.stop_and_corrupt_last_entry(leader, partition);
+        for at in &hosts[1..=holders] {
             self.crash_as(*at, Crash::ProcessDies);
         }
-        let fs = &*self.hosts[leader].fs;
+        hosts
+    }
+
+    fn stop_and_corrupt_last_entry(&mut self, at: usize, partition: PartitionId) {
+        let end = SEGMENT_HEADER_BYTES + self.reader_at(at, partition).expect("a log").bytes();
+        // Otherwise the journal might restore the entry.
+        self.hosts[at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
+        self.crash_as(at, Crash::ProcessDies);
+        let fs = &*self.hosts[at].fs;
         let home = paths::partition_home(Path::new("/data"), partition);
         let segments = crate::rot::segments(fs, &home).expect("a log");
         fs.flip(&segments[0], end - 1, 1).expect("a segment");
-        hosts
+    }
+
+    /// Transfers the leadership, and returns as soon as the new leader is ready.
+    fn elect(&mut self, at: usize, partition: PartitionId) {
+        for _ in 0..30 {
+            match self.leader(partition) {
+                Some(leader) if leader == at => return,
+                Some(leader) => {
+                    let ticket = self.ticket(leader, Waiting::Scene);
+                    let transfer = Input::Call(ticket, Call::Transfer { partition, to: node(at) });
+                    self.input(leader, partition, ShardInput::Machine(transfer));
+                }
+                None => {}
+            }
+            self.pulse();
+        }
+        panic!("host {at} is not elected");
     }
 
     /// Starts these hosts, of which only the first can win an election. It cannot commit, and must not call another election.
@@ -167,4 +192,42 @@ fn a_leader_is_replaced_by_a_follower_that_has_its_damaged_uncommitted_batch() {
     world.pulses(60);
     assert_eq!(world.leader(partition), Some(hosts[1]));
     assert_eq!(world.records_after_recovery(partition, hosts[0]), 3, "the damaged batch is repaired");
+}
+
+#[test]
+fn a_retry_is_not_written_again_by_a_replica_that_started_with_the_original_damaged() {
+    // With one batch, the replica does not know the producer at all.
+    for (batches, restarts) in [(1, false), (2, false), (1, true), (2, true)] {
+        let (mut world, partition) = (three(false), partition_id(0));
+        let victim = (world.leader(partition).expect("a leader") + 1) % 3;
+        let mut writer = Writer::new(99, 0, true, Acks::All);
+        let mut written = Vec::new();
+        for record in 0..batches {
+            let batch = writer.make(vec![record], world.now.wall_ms, 0).batch;
+            written.push((world.answer_to(partition, &batch).expect("a receipt"), batch));
+        }
+        let (receipt, batch) = written.pop().expect("a batch");
+        world.pulses(30);
+        world.stop_and_corrupt_last_entry(victim, partition);
+
+        world.network.drops = Box::new(|letter| matches!(letter, Letter::Message(it) if it.wanted.is_some()));
+        world.start(victim);
+        world.elect(victim, partition);
+        assert_eq!(world.answer_to(partition, &batch).err(), Some(Refusal::LeaderNotReady));
+        world.pulses(30);
+        assert_ne!(world.leader(partition).expect("a leader"), victim, "it hands over until its repair");
+
+        world.network.drops = Box::new(|_| false);
+        world.pulses(200);
+        if restarts {
+            world.crash_as(victim, Crash::ProcessDies);
+            world.start(victim);
+        }
+        world.elect(victim, partition);
+        let retry = world.answer_to(partition, &batch).expect("a receipt");
+        assert_eq!((retry.base_offset, retry.duplicate), (receipt.base_offset, true));
+        let next = writer.make(vec![batches], world.now.wall_ms, 0).batch;
+        assert!(!world.answer_to(partition, &next).expect("a receipt").duplicate);
+        assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+    }
 }

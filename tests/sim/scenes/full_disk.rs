@@ -9,7 +9,7 @@ use super::*;
 
 impl World {
     /// What the leader of a partition answers to a batch.
-    fn answer_to(&mut self, partition: PartitionId, batch: &Batch) -> Result<Receipt, Refusal> {
+    pub(super) fn answer_to(&mut self, partition: PartitionId, batch: &Batch) -> Result<Receipt, Refusal> {
         self.answers.clear();
         let leader = self.leader(partition).expect("a leader");
         let (ticket, batch, acks) = (self.ticket(leader, Waiting::Scene), batch.clone(), Acks::All);

@@ -87,7 +87,7 @@ impl Reader {
         }
     }
 
-    pub(super) fn outcome(&self, producer_id: i64, offset: Offset) -> Result<Option<Outcome>, ReadError> {
+    pub(crate) fn outcome(&self, producer_id: i64, offset: Offset) -> Result<Option<Outcome>, ReadError> {
         let remembered = self.shared.long_transactions().get(&producer_id).copied();
         if let Some((_, marker, commit)) =
             remembered.filter(|(from, marker, _)| (*from..*marker).contains(&offset))

@@ -5,7 +5,7 @@ use caudal_broker_base::ids::Index;
 
 use super::Recovered;
 use crate::reader::ReadError;
-use crate::{EntryEnd, Hole, PartitionMeta, Tip};
+use crate::{EntryEnd, PartitionMeta, Tip};
 
 /// The end of each entry, from [`PartitionMeta::known_commit`] to the last, according to its header.
 ///
@@ -46,12 +46,6 @@ pub(super) fn entry_ends(recovered: &Recovered, meta: &PartitionMeta) -> Result<
 
 fn end_of(tip: &Tip) -> EntryEnd {
     EntryEnd { next_offset: tip.next_offset, append_time: tip.append_time, chain: Some(tip.chain) }
-}
-
-impl Hole {
-    fn has(&self, index: Index) -> bool {
-        (self.first_index..=self.last_index).contains(&index)
-    }
 }
 
 impl Recovered {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::ids::{Index, Offset};
 
-use crate::OffsetRange;
 use crate::damage::Damage;
+use crate::{Hole, OffsetRange};
 
 /// The damaged entries of one log.
 #[derive(Debug, Default)]
@@ -14,12 +14,31 @@ pub(crate) struct DamagedEntries {
     waiting: BTreeMap<Index, u64>,
     /// Records that no responding replica has.
     lost: Damage,
+    /// The damage with which the log was opened. The producers' batches in it may never have been read.
+    holes: Vec<Hole>,
 }
 
 impl DamagedEntries {
     /// Notes that an entry is damaged.
     pub(crate) fn note(&mut self, index: Index) {
         self.waiting.entry(index).or_default();
+    }
+
+    /// Notes damage that was found when the log was opened.
+    pub(super) fn note_hole(&mut self, hole: Hole) {
+        self.note(hole.first_index);
+        self.holes.push(hole);
+    }
+
+    /// Whether an entry could not be read when the log was opened.
+    pub(super) fn was_hidden(&self, index: Index) -> bool {
+        self.holes.iter().any(|hole| hole.has(index))
+    }
+
+    /// Whether records that could not be read when the log was opened are neither repaired nor postponed.
+    pub(super) fn awaits_hidden_batches(&self) -> bool {
+        let mut with_records = self.holes.iter().filter(|hole| hole.offsets().is_some());
+        with_records.any(|hole| self.waiting.get(&hole.first_index) == Some(&0))
     }
 
     /// Whether no entry is damaged.

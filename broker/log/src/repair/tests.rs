@@ -360,3 +360,29 @@ fn a_read_during_a_repair_leaves_no_record_out() {
     let read = reading.join().unwrap().unwrap();
     assert_eq!(read.next_offset, entries[read.batches.len() - 1].next_offset());
 }
+
+#[test]
+fn a_repair_restores_the_hidden_producers_but_not_the_expired_ones() {
+    let mut rig = Rig::new(SMALL);
+    let mut script = Script::start();
+    let expired = script.produced(1, 0);
+    let hidden = [script.produced(2, 0), script.transactional(3), script.transactional(4)];
+    let mut entries = [std::slice::from_ref(&expired), &hidden, &script.batches(8)].concat();
+    entries.push(script.marker(4));
+    rig.append(&entries);
+    rig.mark();
+    for (place, _) in &rig.frames(1)[1..=hidden.len()] {
+        rig.damage(1, payload_at(*place) + 65, |bytes| bytes[0] ^= 4);
+    }
+    rig.remove_indexes();
+    let recovered = rig.restart();
+    rig.log.note_holes(&recovered.holes);
+    rig.log.forget_producers(&[(expired.index, 1), (entries.last().unwrap().index, 4)]);
+
+    assert!(rig.log.awaits_hidden_batches());
+    repair(&mut rig, &entries);
+    assert!(!rig.log.awaits_hidden_batches());
+    let restored = rig.log.active.contents.producers.batches();
+    let restored: Vec<_> = restored.iter().map(|batch| (batch.producer_id, batch.open.is_some())).collect();
+    assert_eq!(restored, [(2, false), (3, true)], "1 has expired, and 4 after the end of its transaction");
+}

@@ -130,6 +130,9 @@ impl Partition {
     ) -> Result<Option<AppendedBatch>, Refusal> {
         let bytes = entry_bytes(batch.bytes.len());
         let live = self.writable()?;
+        if live.awaits_hidden_batches && batch.header.has_producer() {
+            return Err(Refusal::LeaderNotReady);
+        }
         self.check_not_importing(shard)?;
         self.check_batch(now, batch)?;
         match live.repeated(self.id, &batch.header) {

@@ -54,6 +54,13 @@ pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) 
 }
 
 impl Partition {
+    pub(crate) fn set_awaits_hidden_batches(&mut self, awaits: bool) {
+        if let Some(live) = self.live_mut() {
+            // A sole replica cannot expect a repair.
+            live.awaits_hidden_batches = awaits && !live.replica.is_alone();
+        }
+    }
+
     /// Asks another replica for damaged entries: the first one that is up and not known to lack them.
     pub(super) fn ask_for_entries(
         &mut self,

@@ -238,6 +238,7 @@ impl Shard {
             self.change(partition, MetaField::Durable { index: Index(MARK_UNKNOWN), term: Term(0) });
         }
         self.tell(now, Input::Opened(partition, replica_start));
+        self.tell_damage(partition);
     }
 
     /// Opens a log again after the partition's state machine has panicked, or has found entries lost.

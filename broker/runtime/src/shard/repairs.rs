@@ -95,8 +95,10 @@ impl Shard {
         }
     }
 
-    /// Reports the damage of a log to operators, if it has changed.
-    fn tell_damage(&mut self, partition: PartitionId) {
+    /// Reports the damage of a log to its replica, and to operators if it has changed.
+    pub(super) fn tell_damage(&mut self, partition: PartitionId) {
+        let awaits = self.logs.get(&partition).is_some_and(|open| open.log.awaits_hidden_batches());
+        self.node.set_awaits_hidden_batches(partition, awaits);
         let text = self.logs.get(&partition).and_then(|open| in_words(&open.log));
         if self.damage_told.get(&partition) == text.as_ref() {
             return;
