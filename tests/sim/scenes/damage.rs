@@ -1,5 +1,6 @@
 //! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
+use std::ops::Range;
 use std::path::Path;
 
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
@@ -109,13 +110,20 @@ impl World {
 
     fn stop_and_corrupt_last_entry(&mut self, at: usize, partition: PartitionId) {
         let end = SEGMENT_HEADER_BYTES + self.reader_at(at, partition).expect("a log").bytes();
+        self.stop_and_corrupt(at, partition, end - 1..end);
+    }
+
+    /// Stops a broker, and changes a bit in each of these bytes of its first segment.
+    fn stop_and_corrupt(&mut self, at: usize, partition: PartitionId, positions: Range<u64>) {
         // Otherwise the journal might restore the entry.
         self.hosts[at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
         self.crash_as(at, Crash::ProcessDies);
         let fs = &*self.hosts[at].fs;
         let home = paths::partition_home(Path::new("/data"), partition);
         let segments = crate::rot::segments(fs, &home).expect("a log");
-        fs.flip(&segments[0], end - 1, 1).expect("a segment");
+        for position in positions {
+            fs.flip(&segments[0], position, 1).expect("a segment");
+        }
     }
 
     /// Transfers the leadership, and returns as soon as the new leader is ready.
@@ -230,4 +238,25 @@ fn a_retry_is_not_written_again_by_a_replica_that_started_with_the_original_dama
         assert!(!world.answer_to(partition, &next).expect("a receipt").duplicate);
         assert!(world.wrong.is_empty(), "{:?}", world.wrong);
     }
+}
+
+#[test]
+fn a_follower_that_lost_the_term_of_its_last_committed_entry_is_replaced() {
+    let (mut world, partition) = (three(false), partition_id(0));
+    let victim = world.leader(partition).expect("a leader");
+    let others = [(victim + 1) % 3, (victim + 2) % 3];
+    others.iter().for_each(|at| world.crash_as(*at, Crash::ProcessDies));
+    world.hand_over(victim, partition, Acks::All);
+    world.pulses(30);
+    let before = world.probe(victim, partition).expect("a replica");
+    assert_eq!((before.commit, before.last), (before.first, before.first.next()));
+    world.stop_and_corrupt(victim, partition, SEGMENT_HEADER_BYTES..SEGMENT_HEADER_BYTES + 32);
+
+    others.iter().for_each(|at| world.start(*at));
+    world.pulses(60);
+    world.rotten.insert(partition, (victim, world.newest_replica(victim)));
+    world.start(victim);
+    world.pulses(300);
+    assert!(world.probe(victim, partition).expect("a replica").replica > before.replica);
+    assert_eq!(world.records_after_recovery(partition, victim), 1);
 }
