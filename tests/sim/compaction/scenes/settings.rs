@@ -89,8 +89,15 @@ fn the_cleaner_frees_space_on_a_full_disk() {
     cluster.pulses(50);
     let fs = cluster.world.hosts[0].fs.clone();
     fs.set_quota(Some(fs.used()));
+    fs.trace(true);
     cluster.held.clear();
     cluster.await_cleaning();
+    // Otherwise a power cut could leave the clean file with both names, and it would be reused as the reserve.
+    let calls = fs.trace(false);
+    let takes_reserve = |call: &String| call.starts_with("rename to") && call.ends_with(".clean.tmp");
+    let renamed = calls.iter().position(takes_reserve).expect("the reserve is used");
+    let directories = [home(partition()), "/data".into()];
+    assert_eq!(calls[renamed + 1..][..2], directories.map(|path| format!("sync folder {}", path.display())));
     assert!(cluster.has(0, &[0, 13, 14, 15, 16]));
     assert!(cluster.reader(0).bytes() < 5 * LARGE as u64, "the segments are removed");
     cluster.put("after");

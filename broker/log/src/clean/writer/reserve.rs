@@ -36,7 +36,10 @@ pub(super) fn use_if_full(
         // What remains may be small enough to fit.
         return created;
     }
-    // The reserve's name must not come back after a power failure, because the file will hold records.
-    reserve.parent().map_or(Ok(()), |directory| fs.sync_dir(directory))?;
+    // The reserve's name must not come back after a power failure, because the file will hold records. A rename is
+    // durable only once both directories are synced.
+    for directory in [path.parent(), reserve.parent()].into_iter().flatten() {
+        fs.sync_dir(directory)?;
+    }
     fs.open(path, OpenMode::ReadWrite)
 }
