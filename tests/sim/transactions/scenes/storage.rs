@@ -107,6 +107,8 @@ fn a_replica_whose_marker_was_repaired_serves_the_transaction() {
             cluster.end(session, commit);
             cluster.pulses(30);
         }
+        // Otherwise the journal would restore the marker.
+        cluster.world.hosts[THIRD].broker.as_mut().expect("a broker").settle().expect("a disk that works");
         cluster.stop(THIRD);
         cluster.damage_marker(THIRD);
         cluster.world.start(THIRD);
