@@ -1,8 +1,12 @@
 //! Objects that are deleted or damaged in the bucket.
 
-use caudal_broker::log::{Head, UploadStatus};
+use std::path::Path;
+
+use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
+use caudal_broker::log::{Head, UploadStatus, paths};
 use caudal_broker::node::{Acks, CheckCause};
 use caudal_broker_tiered::{Name, Objects, Store, Upload};
+use caudal_harness::lying_fs::Crash;
 
 use super::super::losses::{HARMS, Harm, Loss};
 use super::*;
@@ -225,4 +229,30 @@ fn without_checks_local_retention_ignores_a_lost_object() {
     scene.alter(EAGER[1].0, EAGER[1].1);
     scene.until("the record leaves the disk", |scene| scene.local_starts() == [1]);
     assert!(!scene.is_restored());
+}
+
+#[test]
+fn a_follower_skips_an_uploaded_record_that_is_damaged_on_the_other_replicas() {
+    let (mut scene, _) = Scene::with_objects(3, 0);
+    let follower = (scene.leader() + 1) % 3;
+    scene.stop(follower);
+    for _ in 0..3 {
+        scene.write_object();
+    }
+    let world = &mut scene.cluster.world;
+    world.rotten.insert(partition(), (follower, world.newest_replica(follower)));
+    for at in (0..3).filter(|at| *at != follower) {
+        // Neither the journal nor the memory may keep a copy.
+        world.hosts[at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
+        world.crash_as(at, Crash::ProcessDies);
+        let fs = &*world.hosts[at].fs;
+        let home = paths::partition_home(Path::new("/data"), partition());
+        let segments = crate::rot::segments(fs, &home).expect("a log");
+        fs.flip(&segments[0], SEGMENT_HEADER_BYTES + 500, 1).expect("a segment");
+    }
+    (0..3).for_each(|at| world.start(at));
+    scene.until("no replica has the record", |scene| !scene.reader().damaged_and_lost().1.is_empty());
+    scene.alter(EAGER[1].0, EAGER[1].1);
+    scene.until("the follower starts a new log", |scene| scene.local_starts() == [3, 3, 3]);
+    scene.finish(&[0, 1, 2]);
 }
