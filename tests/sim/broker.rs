@@ -91,6 +91,8 @@ pub(crate) struct Broker {
     pub(crate) beats: Vec<(NodeId, peer::Beat)>,
     /// Why partitions take no part any more.
     pub(crate) closed: Vec<(PartitionId, Arc<str>)>,
+    /// What health reports about the damage of each log.
+    pub(crate) damage: BTreeMap<PartitionId, Option<String>>,
     /// What it says of the partitions that it leads.
     pub(crate) statuses: Vec<Vec<peer::PartitionStatus>>,
     reads: Vec<LogRead>,
@@ -251,6 +253,7 @@ impl Broker {
             letters: Vec::new(),
             beats: Vec::new(),
             closed: Vec::new(),
+            damage: BTreeMap::new(),
             statuses: Vec::new(),
             reads: Vec::new(),
             clean_tasks: VecDeque::new(),
@@ -416,10 +419,10 @@ impl Broker {
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
             ShardEffect::Tier(task) => self.tier_tasks.push(*task),
             ShardEffect::Adopt(task) => self.adoptions.push(task),
+            ShardEffect::Damage { partition, text } => drop(self.damage.insert(partition, text)),
             ShardEffect::CleanerStuck { .. }
             | ShardEffect::Configured { .. }
-            | ShardEffect::Mended { .. }
-            | ShardEffect::Damage { .. } => {}
+            | ShardEffect::Mended { .. } => {}
             ShardEffect::Machine(Effect::Publish { partition, view }) => {
                 self.note(format_args!("publish {partition} {view:?}"));
                 // A full disk passes.

@@ -353,6 +353,13 @@ impl Node {
         partition.map_or(Elsewhere::Perhaps, |partition| partition.elsewhere(run, &self.shard.down))
     }
 
+    /// Whether the replica here leads, but is not ready, and has followers that need entries which it cannot read.
+    pub fn is_blocked_by_damage(&self, id: PartitionId) -> bool {
+        let Some(replica) = self.partitions.get(&id).and_then(Partition::replica) else { return false };
+        !replica.is_ready_leader()
+            && replica.followers().iter().any(|follower| replica.is_blocked(follower.replica))
+    }
+
     /// Sets whether a pending repair may reveal batches of producers that the replica here does not know.
     pub fn set_awaits_hidden_batches(&mut self, id: PartitionId, awaits: bool) {
         if let Some(partition) = self.partitions.get_mut(&id) {

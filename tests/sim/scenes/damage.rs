@@ -151,6 +151,8 @@ impl World {
         assert!(elected.leads && !elected.ready, "{elected:?}");
         self.pulses(100);
         assert_eq!(self.probe(hosts[0], partition), Some(elected));
+        let health = &self.hosts[hosts[0]].broker.as_ref().expect("a broker").damage[&partition];
+        assert!(health.as_ref().is_some_and(|text| text.contains("is unavailable")), "{health:?}");
     }
 
     /// Checks that the partition accepts writes, and that this host has an intact copy of its records. Returns their number.

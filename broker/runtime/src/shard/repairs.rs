@@ -99,7 +99,8 @@ impl Shard {
     pub(super) fn tell_damage(&mut self, partition: PartitionId) {
         let awaits = self.logs.get(&partition).is_some_and(|open| open.log.awaits_hidden_batches());
         self.node.set_awaits_hidden_batches(partition, awaits);
-        let text = self.logs.get(&partition).and_then(|open| in_words(&open.log));
+        let is_blocked = self.node.is_blocked_by_damage(partition);
+        let text = self.logs.get(&partition).and_then(|open| in_words(&open.log, is_blocked));
         if self.damage_told.get(&partition) == text.as_ref() {
             return;
         }
@@ -339,13 +340,19 @@ impl Shard {
     }
 }
 
-/// Describes a log's damage and its repair; `None` if there is no damage.
-fn in_words(log: &Log) -> Option<String> {
+/// Describes a log's damage and its repair; `None` if there is no damage. `is_blocked` says that it makes the partition unavailable.
+fn in_words(log: &Log, is_blocked: bool) -> Option<String> {
     if !log.is_damaged() && !log.has_damaged_clean_files() {
         return None;
     }
     let (damaged, lost) = log.reader().damaged_and_lost();
-    Some(if lost.is_empty() {
+    Some(if is_blocked {
+        format!(
+            "{} on this disk are damaged, and the partition is unavailable until a majority has them or continues \
+             without them: start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\"",
+            offsets(&damaged)
+        )
+    } else if lost.is_empty() {
         let damaged = offsets(&damaged);
         format!("{damaged} on this disk are damaged: fetching them from other replicas while consumers wait")
     } else {
@@ -361,7 +368,7 @@ fn offsets(ranges: &[OffsetRange]) -> String {
     let told: Vec<String> =
         ranges.iter().take(RANGES_TOLD).map(|range| format!("{} to {}", range.first, range.last)).collect();
     match (told.is_empty(), ranges.len().saturating_sub(RANGES_TOLD)) {
-        (true, _) => "entries without records".to_owned(),
+        (true, _) => "log entries".to_owned(),
         (false, 0) => format!("offsets {}", told.join(", ")),
         (false, more) => format!("offsets {} and {more} more ranges", told.join(", ")),
     }
