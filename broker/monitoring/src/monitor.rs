@@ -112,8 +112,9 @@ impl Monitor {
                     .or_else(|| self.drained())
                     .or_else(|| self.full())
                     .or_else(|| self.stalled())
-                    .or_else(|| self.withdrawn());
-                local.or_else(|| self.running()?.views.isolation.problem()).map_or(Ok(()), Err)
+                    .or_else(|| self.running()?.views.isolation.problem());
+                // The first seconds of an isolation can look like a broken link, and demote the broker for that.
+                local.or_else(|| self.withdrawn()).map_or(Ok(()), Err)
             }
         }
     }

@@ -58,8 +58,10 @@ async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
         assert_eq!(client.frame().await, None, "the {name} would keep asking this broker");
     }
 
-    wait::until("the broker is not ready", || wait::equal(get(window(broker), "/readyz").0, 503));
-    assert!(get(window(broker), "/readyz").1.contains("cannot reach a majority"));
+    wait::until("the broker is not ready because it is isolated", || {
+        let response = get(window(broker), "/readyz");
+        wait::equal((response.0, response.1.contains("cannot reach a majority")), (503, true))
+    });
     assert_eq!(get(window(broker), "/healthz").0, 200);
     let written = stays.produce(local, 0, batch(&[b"x"], Codec::None)).await;
     assert_eq!(written.error_code, ErrorCode::NONE, "a client of a local partition keeps its connection");
