@@ -3,6 +3,7 @@
 //! `releases/COMMIT/` holds what that commit's own broker wrote and said. It is never changed. `RELEASE=COMMIT` records the
 //! binary under test as a new one. This is a module of the system suite; `promises.rs` has the tests of the quick suite.
 
+mod active_index;
 mod archives;
 mod backup;
 mod balancer;

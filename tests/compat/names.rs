@@ -284,6 +284,7 @@ fn every_key_of_the_configuration_stays() {
             Some(rest) if rest.starts_with("sasl_plaintext = ") => {
                 r#"sasl_plaintext = "127.0.0.1:9092""#.to_owned()
             }
+            Some(rest) if rest.starts_with("[webhook.") => rest.to_owned(),
             Some(rest) if rest.split_once(" = ").is_some_and(|(key, _)| is_key(key)) => rest.to_owned(),
             _ => line.to_owned(),
         };

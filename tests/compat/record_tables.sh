@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records the Iceberg tables of a release: one of each mode, one with sibling columns, and one with merged spellings.
+# Records the Iceberg tables of a release: one of each mode, and one each with sibling columns, merged spellings and lower-case names.
 # Its binaries write them to a MinIO server on the loopback interface.
 # Iceberg's paths are absolute, so lake/table/src/tests/releases.rs opens the tables under the same URLs.
 #
@@ -70,12 +70,19 @@ put 0 c '{"at": "2026-02-06T00:00:00Z", "code": "x"}'
 load siblings
 
 # `Total` and `total` share a column. `Code` and `code` do not, because one record has both. `order.net` becomes `order_net`.
+# The first record has both keys of `clicks`, because the reader in the tests rejects a file whose struct lacks a later field.
 "$CAUDAL_BIN" --quiet topic delete t --yes
 "$CAUDAL_BIN" --quiet topic create t
-put 0 a '{"Total": 1, "Code": "A", "order.net": 10, "clicks": {"aB3": 1}}'
+put 0 a '{"Total": 1, "Code": "A", "order.net": 10, "clicks": {"aB3": 1, "Ab3": 10}}'
 load spellings
 put 0 b '{"total": 2, "Code": "B", "code": "b", "order.net": 20, "clicks": {"Ab3": 20}}'
 load spellings
+
+# The table must remember the flag, and the field that belongs to each column.
+"$CAUDAL_BIN" --quiet topic delete t --yes
+"$CAUDAL_BIN" --quiet topic create t
+put 0 a '{"Code": "A", "code": "a", "Clicks": {"aB3": 1, "Ab3": 10}}'
+load lowercase --lowercase-names
 
 s3 "" | grep -oP '(?<=<Key>)[^<]+' | while read -r key; do
     s3 "/$key" --create-dirs --output "$scratch/tables/$key"

@@ -85,7 +85,25 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
         "queue": describe(site, queue),
         "shared": describe(site, shared),
         "dead_letters": dead_letters,
+        "single_retry": write_single_retry(site, stage).await,
     })
+}
+
+/// Creates a queue and a topic of the same name, and retries the second of three dead letters. Returns the name.
+async fn write_single_retry(site: &Site, stage: &str) -> String {
+    let name = colocated(&format!("retried-{stage}"));
+    site.create_topic(&format!("{name} {name}-failed"));
+    site.ok(format!("queue create {name} --topic {name} --dead-letter-topic {name}-failed"));
+    site.produce(&name, "a=older b=retried c=newer");
+    let token = receive(site, &name, &[(0, 1), (1, 1), (2, 1)]).await;
+    for offset in 0..3 {
+        settle(site, &name, &token, offset, Outcome::Reject, None).await;
+        wait::until("the dead letter is written", || {
+            wait::equal(&describe(site, &name)["totals"]["dead_lettered"], offset + 1)
+        });
+    }
+    site.ok(format!("queue redrive {name} --letter 0@1"));
+    name
 }
 
 /// A queue's description, without the parts that contain durations.
@@ -120,6 +138,11 @@ async fn a_queue_keeps_its_leases_attempts_order_and_dead_letters() {
         receive(site, queue, &[(6, 1)]).await;
         site.ok(format!("queue redrive {queue}"));
         assert_eq!(site.ok(format!("consume --queue {queue} -n 1")), "rejected\n");
+
+        if let Some(name) = saved["single_retry"].as_str() {
+            site.ok(format!("queue redrive {name}"));
+            assert_eq!(site.consume(&format!("{name} -o 3")), "3:b=retried 4:a=older 5:c=newer");
+        }
     })
     .await;
 }

@@ -32,6 +32,11 @@ fn has_spellings(archive: &Path) -> bool {
     has_siblings(archive) && !archive.ends_with("b747525/tables.tar.gz")
 }
 
+/// Release 0.6.0 added `--lowercase-names`.
+fn has_lowercase_names(archive: &Path) -> bool {
+    has_spellings(archive) && !archive.ends_with("64686283/tables.tar.gz")
+}
+
 async fn open(archive: &Path, mode: Mode) -> World {
     open_named(archive, &format!("{mode:?}").to_lowercase(), mode).await
 }
@@ -165,6 +170,20 @@ async fn spellings_keep_the_columns_that_a_release_gave_them() {
         member.put("d", r#"{"Total": 4, "Code": "D"}"#).await;
         let rows = world.select("t", &["Total", "Code", "code_2", "order_net"]).await;
         assert_eq!(rows, ["1 A - 10", "2 B b 20", "3 - c 30", "4 D - -"]);
+    }
+}
+
+#[tokio::test]
+async fn a_table_of_a_release_keeps_naming_its_columns_in_lower_case() {
+    let archives: Vec<PathBuf> =
+        archives().into_iter().filter(|archive| has_lowercase_names(archive)).collect();
+    assert!(!archives.is_empty(), "no release has lower-case names");
+    for archive in archives {
+        let world = open_named(&archive, "lowercase", Mode::Append).await;
+        let row = r#"{"code": "b", "Code": "B", "Clicks": {"Ab3": 20, "aB3": 2}, "Added": true}"#;
+        world.member(&[0]).await.put("b", row).await;
+        let rows = world.select("t", &["code", "code_2", "clicks", "added"]).await;
+        assert_eq!(rows, ["A a {ab3: 1, ab3_2: 10} -", "B b {ab3: 2, ab3_2: 20} true"]);
     }
 }
 
