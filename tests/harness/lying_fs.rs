@@ -16,7 +16,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use caudal_broker::log::{File, FileCache, Fs, OpenMode};
+use caudal_broker_log::{File, FileCache, Fs, OpenMode};
 
 use names::Node;
 use open_file::OpenFile;

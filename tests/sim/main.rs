@@ -38,6 +38,15 @@ mod words;
 mod world;
 mod writer;
 
+// The paths of `caudal-broker`, without compiling its listeners and its console.
+extern crate self as caudal_broker;
+use caudal_broker_api::{self as api, limits};
+use caudal_broker_base::{ids, refusal, rights, trusted_time};
+use caudal_broker_log as log;
+use caudal_broker_node::{self as node, consensus};
+use caudal_broker_runtime as runtime;
+use caudal_broker_state as state;
+
 use caudal_harness::suite::{number, size};
 use coverage::Counts;
 use world::{FOLLOWER_SEEDS, INDEXING_SEEDS, MEMORY_SEEDS, run};

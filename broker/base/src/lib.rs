@@ -6,6 +6,7 @@ pub mod by_partition;
 pub mod capacity;
 pub mod ids;
 pub mod limits;
+pub mod marks;
 pub mod nearest;
 pub mod refusal;
 pub mod rights;

@@ -29,6 +29,7 @@ impl Pending {
         let names = self.changes.iter().map(|(name, _)| name);
         // A renamed directory brings its own contents, whatever had its new name before.
         names
+            .filter(|name| changes.iter().any(|(at, _)| bytes(name).starts_with(bytes(at))))
             .flat_map(|name| name.ancestors().skip(1))
             .filter(|folder| self.changes.iter().all(|(at, _)| at != folder))
             .any(|folder| changes.iter().any(|(at, _)| at == folder))
@@ -36,7 +37,7 @@ impl Pending {
 
     /// Whether one of the changes is about a name of its own.
     fn is_about(&self, changes: &[(PathBuf, Option<Node>)]) -> bool {
-        self.changes.iter().any(|(name, _)| changes.iter().any(|(at, _)| at == name))
+        self.changes.iter().any(|(name, _)| changes.iter().any(|(at, _)| bytes(at) == bytes(name)))
     }
 }
 
@@ -180,13 +181,11 @@ impl Names {
     pub(super) fn sync(&mut self, folder: &Path) -> io::Result<()> {
         self.folder(folder)?;
         for mut pending in std::mem::take(&mut self.pending) {
-            pending.folders.retain(|other| other != folder);
+            pending.folders.retain(|other| bytes(other) != bytes(folder));
             // What is in a folder that is new itself, perhaps in the place of one that was removed, is as durable as it.
-            let waits = self
-                .pending
-                .iter()
-                .any(|before| pending.is_below(&before.changes) || pending.is_about(&before.changes));
-            if pending.folders.is_empty() && !waits {
+            let waits_for =
+                |before: &Pending| pending.is_below(&before.changes) || pending.is_about(&before.changes);
+            if pending.folders.is_empty() && !self.pending.iter().any(waits_for) {
                 apply(&mut self.durable, pending.changes);
             } else {
                 self.pending.push(pending);
@@ -230,6 +229,11 @@ impl Names {
 /// The folder that a name is in; the root is in itself.
 fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
+}
+
+/// Bytes compare much faster than paths, which are parsed into components each time.
+fn bytes(path: &Path) -> &[u8] {
+    path.as_os_str().as_encoded_bytes()
 }
 
 fn apply(tree: &mut Tree, changes: Vec<(PathBuf, Option<Node>)>) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker::log::{File, Map};
+use caudal_broker_log::{File, Map};
 
 use super::state::{State, Step, power_cut};
 use super::{Fault, LyingFs, Op};
@@ -67,7 +67,10 @@ impl Drop for OpenFile {
 
 impl File for OpenFile {
     fn write_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let bytes: Vec<u8> = slices.iter().flat_map(|slice| slice.iter().copied()).collect();
+        let mut bytes = Vec::with_capacity(slices.iter().map(|slice| slice.len()).sum());
+        for slice in slices {
+            bytes.extend_from_slice(slice);
+        }
         let end = position + bytes.len() as u64;
         self.change(|state| {
             let what = || format!("write {} {position}..{end}", self.show());
