@@ -184,7 +184,20 @@ impl LyingFs {
     pub fn flip(&self, path: &Path, position: u64, mask: u8) -> io::Result<()> {
         let mut state = self.state();
         let file = state.names.file(path)?;
-        state.content(file).flip(position, mask);
+        state.content(file).change_at_rest(position, |byte| byte ^ mask);
+        Ok(())
+    }
+
+    /// Overwrites bytes at rest with zeros.
+    ///
+    /// # Errors
+    /// When there is no such file.
+    pub fn zero(&self, path: &Path, range: std::ops::Range<u64>) -> io::Result<()> {
+        let mut state = self.state();
+        let file = state.names.file(path)?;
+        for position in range {
+            state.content(file).change_at_rest(position, |_| 0);
+        }
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, Term, TopicId};
-use caudal_broker::log::Entry;
+use caudal_broker::log::{Entry, Kind};
 use caudal_broker::node::Probe;
 use caudal_broker::state::{Catalog, PartitionPlacement};
 
@@ -19,6 +19,8 @@ pub(crate) struct Agreement {
     led: BTreeMap<(PartitionId, Term), u64>,
     /// The entries that some replica took for committed: a hash of each.
     committed: BTreeMap<PartitionId, BTreeMap<Index, u32>>,
+    /// The offsets of the committed batches: the first one, and the one after the last.
+    batches: BTreeMap<(PartitionId, i64), i64>,
     /// Up to where each host's committed entries were compared.
     compared: BTreeMap<(usize, PartitionId, ReplicaId), Index>,
 }
@@ -61,6 +63,17 @@ impl Agreement {
     /// How many leaders there were, each term counted once.
     pub(crate) fn leaders(&self) -> u64 {
         self.led.len() as u64
+    }
+
+    /// Whether a replica has had a committed record at this offset.
+    pub(crate) fn was_committed(&self, partition: PartitionId, offset: i64) -> bool {
+        let batch = self.batches.range((partition, 0)..=(partition, offset)).next_back();
+        batch.is_some_and(|(_, end)| offset < *end)
+    }
+
+    /// The only copy of the entries from `index` on was destroyed.
+    pub(crate) fn forget_from(&mut self, partition: PartitionId, index: Index) {
+        self.committed.entry(partition).or_default().split_off(&index);
     }
 
     /// One leader a term; what one replica took for committed no other takes for something else; no offset has two
@@ -111,6 +124,10 @@ impl Agreement {
                     entry.index, entry.kind, entry.term, entry.base_offset
                 ));
             }
+            if entry.kind == Kind::Batch {
+                self.batches
+                    .insert((partition, entry.base_offset.0), entry.base_offset.0 + i64::from(entry.count));
+            }
             *compared = entry.index;
         }
         Ok(())
@@ -158,7 +175,7 @@ impl Agreement {
 }
 
 /// What each broker knows of a partition.
-fn standing(hosts: &[Host], partition: PartitionId) -> String {
+pub(crate) fn standing(hosts: &[Host], partition: PartitionId) -> String {
     let mut text = format!("partition {partition}:");
     for (at, host) in hosts.iter().enumerate() {
         let Some(broker) = &host.broker else {

@@ -67,6 +67,6 @@ impl World {
         let ahead_ms = WRONG_MS[self.faults.below(WRONG_MS.len() as u64) as usize];
         self.hosts[at].ahead_ms = if self.faults.once_in(2) { ahead_ms } else { -ahead_ms };
         let leads = |partition: PartitionId| self.probe(at, partition).is_some_and(|probe| probe.leads);
-        self.coverage.counts.clocks += u64::from(partitions().into_iter().any(leads));
+        self.coverage.counts.add("wrong clocks of leaders", u64::from(partitions().into_iter().any(leads)));
     }
 }

@@ -1,68 +1,37 @@
 //! Compacted topics: seeded random runs, and scenes for what chance seldom finds.
 
-mod chaos;
+pub(crate) mod chaos;
 mod cluster;
 mod healing;
 pub(crate) mod model;
 mod scenes;
 
-use self::cluster::Counts;
-use crate::{Plan, number, seeds};
+use crate::runner::fixed::{check, check_determinism, scenarios};
+use crate::runner::scenario::{Scenario, WorkloadKind};
 
-const ALONE: Plan = Plan { brokers: 1, first_seed: 0, seeds: (6, 60), steps: 1000 };
-const THREE: Plan = Plan { brokers: 3, first_seed: 0, seeds: (8, 60), steps: 1000 };
-const FIVE: Plan = Plan { brokers: 5, first_seed: 0, seeds: (3, 20), steps: 1200 };
-
-/// Runs the seeds of a plan. A run whose faults had no effect proves nothing, so the counts must show them.
-fn run(plan: &Plan) {
-    if number("CAUDAL_SIM_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
-        return;
-    }
-    let (mut sum, steps) = (Counts::default(), number("CAUDAL_STEPS").unwrap_or(plan.steps));
-    for seed in seeds(plan) {
-        let cluster = chaos::run(seed, plan.brokers, steps);
-        assert!(
-            cluster.world.wrong.is_empty(),
-            "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-sim --test system compaction",
-            cluster.world.wrong,
-            plan.brokers,
-            seed + 1,
-        );
-        sum += cluster.counts;
-    }
-    let count = seeds(plan).count() as u64;
-    eprintln!("{count} runs of {} brokers with compaction: {sum:?}", plan.brokers);
-    if std::env::var_os("CAUDAL_SEEDS").is_some_and(|_| count == 1) {
-        return;
-    }
-    let Counts { interrupted, full_maps, fetched, damaged, removed_tombstones, complete_reads } = sum;
-    assert!(interrupted.min(full_maps).min(removed_tombstones) >= count / 2, "{sum:?}");
-    assert!(complete_reads >= count * 10, "{sum:?}");
-    assert!(plan.brokers == 1 || fetched >= count / 2, "{sum:?}");
-    assert!(plan.brokers != 3 || damaged >= count / 2, "{sum:?}");
+/// Checks fixed seeds, in which the usual events and `events` must occur.
+fn run(scenarios: impl Iterator<Item = Scenario>, runs: (u64, u64), events: &[&str]) {
+    let usual = ["interrupted cleanings", "full key maps", "removed tombstones", "complete reads"];
+    let required: Vec<_> = usual.iter().chain(events).map(|event| (*event, 50)).collect();
+    check(scenarios, runs, &required);
 }
 
 #[test]
 fn one_broker_keeps_the_newest_record_of_each_key() {
-    run(&ALONE);
+    run(scenarios(WorkloadKind::Compaction, 1), (6, 60), &[]);
 }
 
 #[test]
 fn three_brokers_keep_the_newest_record_of_each_key() {
-    run(&THREE);
+    run(scenarios(WorkloadKind::Compaction, 3), (8, 60), &["fetched clean files", "damaged clean files"]);
 }
 
 #[test]
 fn five_brokers_keep_the_newest_record_of_each_key() {
-    run(&FIVE);
+    run(scenarios(WorkloadKind::Compaction, 5), (3, 20), &["fetched clean files"]);
 }
 
 #[test]
 fn the_same_seed_cleans_to_the_same_bytes() {
-    let disks = || {
-        let hosts = chaos::run(3, 3, 300).world.hosts;
-        hosts.iter().map(|host| host.fs.durable_hash()).collect::<Vec<_>>()
-    };
-    assert_eq!(disks(), disks());
+    check_determinism(WorkloadKind::Compaction, 3);
 }

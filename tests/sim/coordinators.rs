@@ -123,7 +123,7 @@ impl World {
             if let Err(why) = self.members.sharing.told((group, partition), committed, known) {
                 self.wrong.push(why);
             }
-            self.coverage.counts.granted += 1;
+            self.coverage.counts.add("assigned partitions", 1);
             let member = &mut self.members.all[at];
             member.finishing.remove(&partition);
             let left_off = member.left_off.remove(&partition).unwrap_or(0);
@@ -144,7 +144,7 @@ impl World {
         for (partition, offset) in offsets {
             if refused.iter().all(|(refused, _)| refused != partition) {
                 self.members.sharing.committed((group, *partition), *offset);
-                self.coverage.counts.committed += 1;
+                self.coverage.counts.add("committed offsets", 1);
                 continue;
             }
             let member = &self.members.all[at];

@@ -74,6 +74,6 @@ impl World {
                 self.wrong.push(format!("a follower served record {record} at {place:?}, and it is gone"));
             }
         }
-        self.coverage.counts.served_by_followers = self.served_by_followers.len() as u64;
+        self.coverage.counts.add("served by followers", self.served_by_followers.len() as u64);
     }
 }

@@ -8,9 +8,8 @@ use caudal_broker::node::{Founder, Identity, Input, Probe};
 use caudal_broker::runtime::shard::ShardInput;
 use caudal_broker::state::{LEVEL, NewMember};
 use caudal_broker::trusted_time::TrustedTime;
-use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op};
+use caudal_harness::lying_fs::{Crash, LyingFs};
 
-use crate::agreement::partitions;
 use crate::broker::{Broker, NoStart, Profile, SHARDS};
 use crate::disk_work::Part;
 use crate::network::Letter;
@@ -102,6 +101,8 @@ impl World {
     /// Starts a broker; tries again where a planned fault hits the start itself.
     pub(crate) fn start(&mut self, at: usize) {
         let Some(identity) = self.hosts[at].identity.clone().filter(|_| !self.hosts[at].gone) else { return };
+        let _span = tracing::info_span!("host", at).entered();
+        tracing::info!("the broker starts");
         for _ in 0..20 {
             let fs = Arc::clone(&self.hosts[at].fs) as Arc<dyn Fs>;
             let seed = self.seed.wrapping_add(at as u64 * 7919);
@@ -127,7 +128,7 @@ impl World {
             ) {
                 Ok(mut broker) => {
                     broker.turns = self.turns;
-                    if crate::world::INDEXING_SEEDS.iter().any(|seeds| seeds.contains(&self.seed)) {
+                    if self.indexes_often {
                         broker.shards.iter_mut().for_each(|shard| shard.limit_unindexed_bytes(500));
                     }
                     let ruined = std::mem::take(&mut self.hosts[at].control_ruined);
@@ -227,6 +228,7 @@ impl World {
                 self.network.send(from, to, letter);
                 continue;
             }
+            let _span = tracing::info_span!("host", at = to).entered();
             self.hear_clock(from, to);
             let partition = match &letter {
                 Letter::Pulse => continue,
@@ -272,6 +274,7 @@ impl World {
     }
 
     pub(crate) fn tick(&mut self, at: usize) {
+        let _span = tracing::info_span!("host", at).entered();
         self.look_at_clock(at);
         let now = self.now_at(at);
         if let Some(broker) = &mut self.hosts[at].broker {
@@ -292,7 +295,9 @@ impl World {
 
     /// A failed write or sync ends the process: then the power goes too, or it does not.
     fn with_broker(&mut self, at: usize, act: impl FnOnce(&mut Broker) -> Result<(), Fatal>) {
+        let _span = tracing::info_span!("host", at).entered();
         let Some(Err(fatal)) = self.hosts[at].broker.as_mut().map(act) else { return };
+        tracing::info!("the broker exits: {fatal}");
         if !self.hosts[at].planned {
             self.wrong.push(format!("broker {at} stops on a healthy disk: {fatal}"));
         }
@@ -305,15 +310,16 @@ impl World {
     }
 
     pub(crate) fn crash_as(&mut self, at: usize, kind: Crash) {
+        tracing::info!("host {at} crashes: {kind:?}");
         self.take_replies(at);
-        self.coverage.counts.crashes += 1;
+        self.coverage.counts.add("crashes", 1);
         self.network.forget(at);
         let host = &mut self.hosts[at];
         if let Some(broker) = host.broker.take() {
             let (journal, counts) = (broker.journal_stats(), &mut self.coverage.counts);
-            counts.journaled += journal.writes;
-            counts.index_jobs += broker.disk_work.index_jobs;
-            counts.replays += u64::from(journal.live_bytes > 0);
+            counts.add("journaled writes", journal.writes);
+            counts.add("index jobs", broker.disk_work.index_jobs);
+            counts.add("journal replays", u64::from(journal.live_bytes > 0));
             self.trace.add_broker(broker.trace);
         }
         host.fs.crash(kind);
@@ -326,9 +332,7 @@ impl World {
         if long && self.founders > 1 {
             self.hosts[at].down_until = self.steps + 150 + self.faults.below(450);
         }
-        let host = &self.hosts[at];
-        self.trace.add_disk(host.fs.durable_hash());
-        self.rot(at, kind);
+        self.hash_disk(at);
         self.lose_tickets(at);
         // A connection that is reset is noticed at once, a machine that is silent a little later or never.
         for other in (0..self.hosts.len()).filter(|other| *other != at) {
@@ -338,48 +342,10 @@ impl World {
         }
     }
 
-    /// Something happens to one broker, its disk, or the network.
-    pub(crate) fn fault(&mut self) {
-        let soon = 1 + self.faults.below(12);
-        let count = self.hosts.len() as u64;
-        let at = self.faults.below(count) as usize;
-        self.rot_while_running(at);
-        let (power_cuts, host) = (self.power_cuts, &mut self.hosts[at]);
-        match self.faults.below(29) {
-            4..10 if !power_cuts => return self.crash(at),
-            0..4 => return self.crash(at),
-            4..8 => host.fs.cut_after(soon),
-            8 => {
-                // Where others may have a replica's word, one that may lack something is replaced.
-                host.fs.set_failed_unreadable(self.founders == 1);
-                match soon % 3 {
-                    0 => host.fs.fail_writeback(".log"),
-                    _ => host.fs.fail(Op::Sync, "", soon / 3, Fault::Io),
-                }
-            }
-            9 => host.fs.fail(Op::Write, "", soon, Fault::Io),
-            10 => return host.fs.set_quota(Some(host.fs.used() + self.faults.below(200_000))),
-            11..15 => return host.fs.set_quota(None),
-            15 => return self.pause(at),
-            16..18 => return self.resume(),
-            18..21 => return self.cut(at),
-            21..24 => return self.network.heal(),
-            // One disk at a time, so that there is somebody to take over.
-            24 if self.hosts.iter().all(|host| host.slow_until <= self.steps) && self.founders > 1 => {
-                self.hosts[at].slow_until = self.steps + 100 + self.faults.below(400);
-                let leads = |partition| self.probe(at, partition).is_some_and(|probe| probe.leads);
-                self.coverage.counts.stalls += u64::from(partitions().into_iter().any(leads));
-                return;
-            }
-            27 | 28 if self.founders > 1 => return self.set_clock(at),
-            25 if self.faults.once_in(4) => return self.crash_all(),
-            _ => return,
+    pub(crate) fn hash_disk(&mut self, at: usize) {
+        if self.traced {
+            self.trace.add_disk(self.hosts[at].fs.durable_hash());
         }
-        self.hosts[at].planned = true;
-    }
-
-    fn pause(&mut self, at: usize) {
-        self.hosts[at].paused = self.founders > 1;
     }
 
     pub(crate) fn resume(&mut self) {
@@ -388,20 +354,8 @@ impl World {
         }
     }
 
-    fn cut(&mut self, at: usize) {
-        let other = self.faults.below(self.hosts.len() as u64) as usize;
-        if other == at {
-            return;
-        }
-        let both = self.faults.once_in(2);
-        self.network.cut(at, other, both);
-        if self.faults.once_in(2) {
-            self.tell(other, &|| ShardInput::Machine(Input::PeerDown(node(at))));
-        }
-    }
-
     /// The power of the whole house.
-    fn crash_all(&mut self) {
+    pub(crate) fn crash_all(&mut self) {
         for at in 0..self.hosts.len() {
             self.crash(at);
         }

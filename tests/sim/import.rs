@@ -1,7 +1,7 @@
 //! Import mode in seeded runs: competing importers copy a source with gaps, while brokers, disks and the network fail.
 
 use bytes::Bytes;
-use caudal_broker::ids::{Offset, PartitionId};
+use caudal_broker::ids::{Offset, PartitionId, Term};
 use caudal_broker::log::ReadError;
 use caudal_broker::node::{Acks, Call, Import, Input, Published, Reply};
 use caudal_broker::refusal::Refusal;
@@ -12,11 +12,13 @@ use caudal_proto::batch::{self, Builder, Codec, Header, Producer, Unpacked};
 use crate::compaction::model::{Model, check_searches, decode, read};
 use crate::replies::{Slot, Waiting, is_passing};
 use crate::rng::Rng;
+use crate::runner::Workload;
+use crate::runner::fixed::{check, scenarios};
+use crate::runner::healing::Healing;
+use crate::runner::scenario::WorkloadKind;
 use crate::world::{World, partition_id};
 use crate::writer::Writer;
-use crate::{Plan, seeds};
 
-const THREE: Plan = Plan { brokers: 3, first_seed: 0, seeds: (8, 60), steps: 1200 };
 const BATCHES: usize = 300;
 const IMPORTERS: usize = 2;
 const KEY_MAP: KeyMapConfig = KeyMapConfig { bytes: 1 << 14, secret: [7; 16] };
@@ -50,7 +52,7 @@ fn sparse_batch(rng: &mut Rng, base: i64, has_keys: bool) -> (Header, Bytes) {
     (batch::check_imported(&bytes).expect("a valid batch"), bytes)
 }
 
-struct Run {
+pub(crate) struct Importers {
     world: World,
     rng: Rng,
     source: Vec<(Header, Bytes)>,
@@ -62,15 +64,15 @@ struct Run {
     waiting: Vec<(Option<usize>, Slot)>,
     /// The highest end in any response.
     acknowledged: i64,
-    /// Responses with another end than their importer assumed.
-    corrections: u64,
+    /// The newest term in which a leader was seen.
+    term: Term,
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
-        let (mut world, mut rng) = (World::new(seed, THREE.brokers), Rng::new(seed, "import"));
-        let compacts = seed % 2 == 1;
-        world.memory = seed % 4 >= 2;
+impl Importers {
+    pub(crate) fn new(mut world: World) -> Importers {
+        let mut rng = Rng::new(world.seed, "import");
+        let compacts = world.seed % 2 == 1;
+        world.allows_trims = false;
         world.settings = vec![
             ("import.source", "elsewhere"),
             ("cleanup.policy", if compacts { "compact,delete" } else { "delete" }),
@@ -89,7 +91,7 @@ impl Run {
             source.push((header, bytes));
         }
         let (ends, waiting, source_end) = ([0; IMPORTERS], Vec::new(), end + 5);
-        Run { world, rng, source, source_end, model, ends, waiting, acknowledged: 0, corrections: 0 }
+        Importers { world, rng, source, source_end, model, ends, waiting, acknowledged: 0, term: Term(0) }
     }
 
     fn published(&self, at: usize) -> Option<Published> {
@@ -98,7 +100,7 @@ impl Run {
 
     /// The brokers that consider themselves the leader.
     fn leaders(&self) -> Vec<usize> {
-        (0..THREE.brokers).filter(|at| self.published(*at).is_some_and(|view| view.ready)).collect()
+        (0..self.world.hosts.len()).filter(|at| self.published(*at).is_some_and(|view| view.ready)).collect()
     }
 
     fn send(&mut self, sender: Option<usize>, call: Call) {
@@ -137,11 +139,14 @@ impl Run {
     }
 
     fn take_responses(&mut self) {
-        (0..THREE.brokers).for_each(|at| self.world.take_replies(at));
+        (0..self.world.hosts.len()).for_each(|at| self.world.take_replies(at));
         for (sender, slot) in self.waiting.extract_if(.., |(_, slot)| slot.borrow().is_some()) {
             match (sender, slot.take()) {
                 (Some(importer), Some(Reply::Imported(Ok((_, end))))) => {
-                    self.corrections += u64::from(self.ends[importer] != end.0);
+                    self.world
+                        .coverage
+                        .counts
+                        .add("corrected importers", u64::from(self.ends[importer] != end.0));
                     (self.ends[importer], self.acknowledged) = (end.0, self.acknowledged.max(end.0));
                 }
                 (None, Some(Reply::Produced(Err(Refusal::ImportMode { .. })))) => {}
@@ -155,40 +160,11 @@ impl Run {
     /// A tenth of a second for the brokers that are not paused, and for their cleaners.
     fn pulse(&mut self) {
         let world = &mut self.world;
-        world.now.mono_ms += 100;
-        world.now.wall_ms += 100;
-        let running: Vec<usize> = (0..THREE.brokers).filter(|at| !world.hosts[*at].paused).collect();
-        running.iter().for_each(|at| world.tick(*at));
-        for _ in 0..3 {
-            running.iter().for_each(|at| world.round_trip(*at));
-            world.deliver();
-        }
-        for at in running.into_iter().cycle().take(12) {
+        world.pulse_unpaused(3);
+        for at in world.unpaused().into_iter().cycle().take(12) {
             let now = world.now_at(at);
             world.hosts[at].broker.as_mut().and_then(|broker| broker.clean(now, &KEY_MAP));
         }
-    }
-
-    fn step(&mut self) {
-        self.world.steps += 1;
-        let at = self.rng.below(THREE.brokers as u64) as usize;
-        let host = &self.world.hosts[at];
-        if host.broker.is_none() && host.down_until <= self.world.steps && self.rng.once_in(4) {
-            self.world.start(at);
-        }
-        match self.rng.below(100) {
-            choice @ 0..30 => self.import(choice as usize % IMPORTERS, choice as usize / IMPORTERS % 4),
-            30..33 => self.produce(),
-            33..38 => {
-                let failure = self.leaders().into_iter().find_map(|at| self.check(at, false).err());
-                self.world.wrong.extend(failure);
-            }
-            38..44 => self.world.fault(),
-            44..60 if !self.world.hosts[at].paused => self.world.round_trip(at),
-            _ => self.pulse(),
-        }
-        self.take_responses();
-        self.world.wrong.extend(self.world.agreement.check(&self.world.hosts).err());
     }
 
     /// Compares a replica's committed records with the source. With `is_final` it must have all.
@@ -204,63 +180,72 @@ impl Run {
             records => records.map_err(|error| format!("broker {at}: {error}"))?,
         };
         let is_deposed =
-            (0..THREE.brokers).filter_map(|at| self.published(at)).any(|it| it.epoch > view.epoch);
+            (0..self.world.hosts.len()).filter_map(|at| self.published(at)).any(|it| it.epoch > view.epoch);
         self.model.check(&records, (from, end), is_deposed).map_err(|why| format!("broker {at}: {why}"))?;
         if is_final { check_searches(&reader, &records, end) } else { Ok(()) }
     }
+}
 
-    /// The faults end and all brokers restart. What was acknowledged must be there, and the import must complete.
-    fn heal(&mut self) -> Result<(), String> {
-        self.world.network.faulty = false;
-        self.world.network.heal();
-        for at in 0..THREE.brokers {
-            self.world.hosts[at].fs.set_quota(None);
-            self.world.hosts[at].ahead_ms = 0;
-            self.world.crash(at);
+impl Workload for Importers {
+    fn cluster(&mut self) -> &mut dyn Healing {
+        self
+    }
+
+    fn step(&mut self, at: usize) {
+        match self.rng.below(100) {
+            choice @ 0..30 => self.import(choice as usize % IMPORTERS, choice as usize / IMPORTERS % 4),
+            30..33 => self.produce(),
+            33..38 => {
+                let failure = self.leaders().into_iter().find_map(|at| self.check(at, false).err());
+                self.world.wrong.extend(failure);
+            }
+            38..60 if !self.world.hosts[at].paused => self.world.round_trip(at),
+            _ => self.pulse(),
         }
-        self.waiting.clear();
-        let (acknowledged, mut outcome) = (std::mem::take(&mut self.acknowledged), Ok(()));
-        for _ in 0..120 {
-            for at in 0..THREE.brokers {
-                if self.world.hosts[at].broker.is_none() {
-                    self.world.start(at);
-                }
-            }
-            self.import(0, if self.acknowledged == 0 && acknowledged > 0 { 0 } else { 30 });
-            (0..10).for_each(|_| self.pulse());
-            self.take_responses();
-            if (1..acknowledged).contains(&self.acknowledged) {
-                return Err(format!(
-                    "{acknowledged} was acknowledged, but the log ends at {}",
-                    self.acknowledged
-                ));
-            }
-            outcome = (0..THREE.brokers).try_for_each(|at| self.check(at, true));
-            if outcome.is_ok() {
-                break;
+    }
+
+    /// Each new leader must have all that was acknowledged: the importers would silently send it again.
+    fn observe(&mut self) {
+        let newest =
+            self.leaders().into_iter().filter_map(|at| self.published(at)).max_by_key(|view| view.epoch);
+        if let Some(view) = newest.filter(|view| view.epoch > self.term) {
+            self.term = view.epoch;
+            if view.committed.max(view.served_end).0 < self.acknowledged {
+                self.world
+                    .wrong
+                    .push(format!("{} was acknowledged, but a new leader has {view:?}", self.acknowledged));
             }
         }
-        outcome
+        self.take_responses();
+    }
+}
+
+impl Healing for Importers {
+    fn world(&mut self) -> &mut World {
+        &mut self.world
+    }
+
+    fn end_faults(&mut self) {
+        let has_progressed = self.acknowledged > self.source[BATCHES / 10].0.base_offset;
+        self.world.coverage.counts.add("imports that progressed", u64::from(has_progressed));
+    }
+
+    fn calm_pulse(&mut self) {
+        self.pulse();
+        self.observe();
+    }
+
+    fn retry(&mut self) {
+        self.import(0, 100);
+    }
+
+    fn settled(&mut self) -> Result<(), String> {
+        (0..self.world.hosts.len()).try_for_each(|at| self.check(at, true))
     }
 }
 
 #[test]
 fn every_replica_gets_the_records_of_the_source_at_their_offsets() {
-    let (mut runs, mut corrections, mut progressed) = (0, 0, 0);
-    for seed in seeds(&THREE) {
-        let mut run = Run::new(seed);
-        for _ in 0..THREE.steps {
-            run.step();
-        }
-        progressed += u64::from(run.acknowledged > run.source[BATCHES / 10].0.base_offset);
-        let failure = run.heal().err();
-        run.world.wrong.extend(failure);
-        run.world.wrong.truncate(5);
-        assert!(run.world.wrong.is_empty(), "seed {seed}: {:#?}", run.world.wrong);
-        (runs, corrections) = (runs + 1, corrections + run.corrections);
-    }
-    assert!(
-        progressed >= runs / 2 && corrections >= runs * 10,
-        "{progressed} and {corrections} in {runs} runs"
-    );
+    let events = [("imports that progressed", 50), ("corrected importers", 1000)];
+    check(scenarios(WorkloadKind::Import, 3), (8, 60), &events);
 }

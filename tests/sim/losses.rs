@@ -2,20 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker::ids::PartitionId;
 use caudal_broker::state::{Request, TopicAlteration};
 use caudal_harness::history::{Event, Violation, check};
 use caudal_harness::lying_fs::Crash;
 
 use crate::replies::Waiting;
-use crate::world::{MEMORY_SEEDS, World};
+use crate::world::{World, partition_id};
 
 impl World {
     pub(crate) fn may_lose_records(&self) -> bool {
         self.memory && self.power_cuts
     }
 
-    pub(crate) fn switches_durability(&self) -> bool {
-        self.seed >= MEMORY_SEEDS && self.seed.is_multiple_of(3)
+    /// Guarantee 2: a power loss can take a record of a memory topic, but not after a majority has synced it.
+    pub(crate) fn may_lose(&self, id: PartitionId, offset: i64) -> bool {
+        self.may_lose_records() && !self.agreement.was_committed(id, offset)
     }
 
     pub(crate) fn ask_to_alter(&mut self, key: &str, value: &str) {
@@ -32,15 +34,12 @@ impl World {
         self.ask_to_alter(key, value);
     }
 
-    /// Most machines lose power while a leader shows records that are not committed. By chance that would seldom happen.
-    pub(crate) fn cut_power_before_sync(&mut self) {
+    pub(crate) fn shows_unsynced_records(&self) -> bool {
         let views = self.hosts.iter().flat_map(|host| &host.broker).flat_map(|broker| broker.views.values());
-        if !views
-            .flat_map(|view| &view.published)
-            .any(|view| view.ready && view.high_watermark > view.committed)
-        {
-            return;
-        }
+        views.flat_map(|view| &view.published).any(|view| view.ready && view.high_watermark > view.committed)
+    }
+
+    pub(crate) fn cut_power_of_most(&mut self) {
         for at in 0..self.hosts.len() {
             if !self.faults.once_in(6) {
                 self.crash_as(at, Crash::PowerDies);
@@ -52,8 +51,12 @@ impl World {
     /// offsets that have a record at the end.
     pub(crate) fn check_with_losses(&mut self) -> Vec<Violation> {
         let mut violations = check(&self.history);
-        let lost = violations.extract_if(.., |violation| matches!(violation, Violation::Lost { .. }));
-        self.coverage.counts.vanished += lost.count() as u64;
+        let is_excused = |violation: &mut Violation| match *violation {
+            Violation::Lost { partition, offset, .. } => self.may_lose(partition_id(partition), offset),
+            _ => false,
+        };
+        let lost = violations.extract_if(.., is_excused).count();
+        self.coverage.counts.add("lost unsynced records", lost as u64);
         violations.retain(|it| !matches!(it, Violation::Duplicated { .. } | Violation::Reordered { .. }));
         violations.extend(check(&without_lost(&self.history)));
         violations

@@ -363,7 +363,7 @@ impl World {
     }
 
     /// A second topic comes, grows and goes.
-    fn change_topics(&mut self) {
+    pub(crate) fn change_topics(&mut self) {
         use caudal_broker::state::{NewTopic, Request};
         let Some(catalog) = catalog(&self.hosts) else { return };
         let request = match catalog.topic("u").map(|topic| topic.partition_count()) {

@@ -1,8 +1,6 @@
 //! Replicas that move, brokers that join, drain and leave, leaderships that are handed over.
 
 use caudal_broker::ids::{NodeId, PartitionId};
-use caudal_broker::node::{Call, Input};
-use caudal_broker::runtime::shard::ShardInput;
 use caudal_broker::state::{Registered, Request};
 
 use crate::agreement::catalog;
@@ -48,16 +46,10 @@ impl World {
     }
 
     fn transfer(&mut self) {
-        let to = self.some_node();
+        let to = self.rng.below(self.hosts.len() as u64) as usize;
         let number = self.rng.below(PARTITIONS as u64 + 1) as u32;
         let id = if number == PARTITIONS as u32 { PartitionId::CONTROL } else { partition_id(number) };
-        let leads = |host: &Host| {
-            let broker = host.broker.as_ref().filter(|_| !host.paused);
-            broker.and_then(|broker| broker.probe(id)).is_some_and(|probe| probe.ready)
-        };
-        let Some(at) = self.hosts.iter().position(leads) else { return };
-        let ticket = self.ticket(at, Waiting::Other);
-        self.input(at, id, ShardInput::Machine(Input::Call(ticket, Call::Transfer { partition: id, to })));
+        self.transfer_leadership(id, to);
     }
 
     fn drain(&mut self) {
@@ -101,7 +93,7 @@ impl World {
             return self.wrong.push(format!("host {host} joins as {}", registered.node));
         }
         self.hosts[host].identity = Some(identity(host, registered.node, registered.replica, 0));
-        self.coverage.counts.joined += 1;
+        self.coverage.counts.add("joined brokers", 1);
         // A broker is not begun on a full disk.
         self.hosts[host].fs.set_quota(None);
         self.start(host);
@@ -125,7 +117,7 @@ impl World {
             if host.identity.is_some() && !host.gone && forgotten && catalog.members().len() > 0 {
                 self.crash(at);
                 self.hosts[at].gone = true;
-                self.coverage.counts.removed += 1;
+                self.coverage.counts.add("removed brokers", 1);
             }
         }
     }

@@ -120,6 +120,7 @@ impl Network {
 
     /// Cuts one direction between two brokers, or both.
     pub(crate) fn cut(&mut self, from: usize, to: usize, both: bool) {
+        tracing::info!(both, "the link from host {from} to host {to} is cut");
         self.cuts.insert((from, to));
         if both {
             self.cuts.insert((to, from));
@@ -127,6 +128,9 @@ impl Network {
     }
 
     pub(crate) fn heal(&mut self) {
+        if !self.cuts.is_empty() {
+            tracing::info!("all links work again");
+        }
         self.cuts.clear();
     }
 

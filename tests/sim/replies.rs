@@ -46,7 +46,7 @@ impl World {
                         && self.writers[writer].acks == Acks::All
                         && receipt.synced().count() <= receipt.voters.len() / 2
                     {
-                        self.coverage.counts.early += 1;
+                        self.coverage.counts.add("early acknowledgements", 1);
                     }
                     let base = result.map(|receipt| receipt.base_offset.0);
                     self.settled(writer, ticket, base);
@@ -89,7 +89,7 @@ impl World {
             Ok(base) => {
                 let Some(batch) = writer.outstanding.remove(position) else { return };
                 if writer.acks == Acks::All {
-                    self.coverage.counts.acked += batch.records.len() as u64;
+                    self.coverage.counts.add("acknowledged records", batch.records.len() as u64);
                     self.history.extend(acked(&batch, base));
                 }
             }
@@ -163,6 +163,7 @@ pub(crate) fn is_passing(refusal: &Refusal) -> bool {
             | Refusal::NotLeader { .. }
             | Refusal::LeaderNotReady
             | Refusal::LevelRises
+            | Refusal::ShuttingDown
             | Refusal::UnknownOutcome
             | Refusal::PartitionClosed { .. }
             // The broker has not heard of the topic yet.

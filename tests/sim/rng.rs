@@ -24,6 +24,22 @@ impl Rng {
         self.next() % bound
     }
 
+    pub(crate) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len() as u64) as usize]
+    }
+
+    /// One of the choices, in proportion to their weights.
+    pub(crate) fn weighted<T: Copy>(&mut self, choices: &[(T, u64)]) -> T {
+        let mut rest = self.below(choices.iter().map(|(_, weight)| weight).sum());
+        for (choice, weight) in choices {
+            if rest < *weight {
+                return *choice;
+            }
+            rest -= weight;
+        }
+        unreachable!("the number is below the sum of the weights")
+    }
+
     /// True once in `times`.
     pub(crate) fn once_in(&mut self, times: u64) -> bool {
         self.below(times) == 0

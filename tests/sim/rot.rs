@@ -18,7 +18,7 @@ use crate::replies::Waiting;
 use crate::world::{PARTITIONS, World, partition_id};
 
 /// Where the frames of a segment begin.
-const FRAMES_AT: u64 = 4096;
+pub(crate) const FRAMES_AT: u64 = 4096;
 
 /// The kinds of damage in [`World::ruin_journal`].
 pub(crate) const JOURNAL_DAMAGES: u64 = 3;
@@ -41,81 +41,83 @@ impl World {
         self.hosts[at].broker.as_ref()?.views.get(&id).map(|view| view.reader.clone())
     }
 
-    /// Now and then a bit changes in the oldest segment of a broker that runs, and its scrub finds that.
-    pub(crate) fn rot_while_running(&mut self, at: usize) {
-        if self.founders != 3 || self.memory || self.hosts[at].planned || !self.decay.once_in(20) {
-            return;
+    /// Verifies all segments of the partitions that were damaged, as the scrub does from time to time.
+    pub(crate) fn scrub_damaged_logs(&self, at: usize) {
+        let pace = Arc::new(AtOnce) as Arc<dyn Pace>;
+        for reader in self.rotten.keys().filter_map(|id| self.reader_at(at, *id)) {
+            let mut after = 0;
+            while let Ok(Some(scrubbed)) = reader.scrub(after, &pace) {
+                after = scrubbed.sequence;
+            }
         }
-        let id = partition_id(self.decay.below(PARTITIONS as u64) as u32);
-        let Some(reader) = self.reader_at(at, id).filter(|_| !self.rotten.contains_key(&id)) else { return };
-        let fs = Arc::clone(&self.hosts[at].fs);
-        let segments = segments(&*fs, &paths::partition_home(root(), id)).unwrap_or_default();
-        let Some(oldest) = segments.first() else { return };
-        let mut bytes = [0; 8000];
-        let read = fs.open(oldest, OpenMode::Read).and_then(|file| file.read_at(&mut bytes, FRAMES_AT));
-        let Some(last) = read.ok().and(bytes.iter().rposition(|byte| *byte != 0)) else { return };
-        let position = FRAMES_AT + self.decay.below(last as u64 + 1);
-        let flipped = fs.flip(oldest, position, 1 << self.decay.below(8));
-        if let Err(error) = flipped.and_then(|()| reader.scrub(0, &(Arc::new(AtOnce) as Arc<dyn Pace>))) {
-            self.wrong.push(format!("the disk of broker {at} cannot be damaged and read: {error}"));
-        }
-        self.rotten.insert(id, (at, self.newest_replica(at)));
-        self.coverage.counts.flipped += 1;
     }
 
-    /// A machine has just gone down: now and then its disk is not what it was, once in a life for each partition.
-    pub(crate) fn rot(&mut self, at: usize, crash: Crash) {
-        // How far the meta log went is written beside it, and may go with the power.
-        let cached = crash == Crash::ProcessDies;
-        // Only the meta log knows that a topic was once paced, and so must still skip offsets after a power cut.
-        let needs_meta = self.switches_durability();
-        if self.founders == 1 && cached && self.network.faulty && self.decay.once_in(5) && !needs_meta {
-            // What a broker alone promised nobody else has.
-            match self.ruin_records(at) {
-                Ok(()) => self.coverage.counts.records_lost += 1,
-                Err(error) => self.wrong.push(format!("the meta log cannot be damaged: {error}")),
-            }
-        }
-        if self.founders == 1 && cached && self.network.faulty && self.decay.once_in(5) {
-            match self.ruin_control(at) {
-                Ok(()) => {
-                    self.coverage.counts.control_lost += 1;
-                    self.hosts[at].control_ruined = true;
-                }
-                Err(error) => self.wrong.push(format!("the control partition cannot be damaged: {error}")),
-            }
-        }
-        let partition = self.decay.below(PARTITIONS as u64) as u32;
-        if self.founders == 1 || self.memory || !self.network.faulty {
-            return;
-        }
-        if self.founders == 3 && self.seed % 4 == 3 && self.rotten.is_empty() {
-            let kind = self.decay.below(JOURNAL_DAMAGES);
-            return self.ruin_journal(at, kind).expect("the journal can be damaged");
-        }
-        let all = cached && self.decay.once_in(2);
-        if !all && !self.decay.once_in(4) {
-            return;
-        }
-        let damaged = if all { partitions() } else { vec![partition_id(partition)] };
-        // Of three brokers one may forget whatever it likes.
-        let whatever = all && self.founders == 3;
-        let spared =
-            |id: &PartitionId| !self.rotten.contains_key(id) && (whatever || self.can_be_missed(at, *id));
-        if !damaged.iter().all(spared) {
-            return;
-        }
+    /// Tells the checks that these replicas may report damage, or close.
+    pub(crate) fn note_damage(&mut self, at: usize, ids: &[PartitionId]) {
         let newest = self.newest_replica(at);
-        let done = if all { self.ruin_records(at) } else { self.ruin_log(at, damaged[0]) };
-        match done {
-            Ok(()) => {
-                self.rotten.extend(damaged.into_iter().map(|id| (id, (at, newest))));
-                self.coverage.counts.lost += 1;
-                self.coverage.counts.records_lost += u64::from(all);
-                self.forgetful = self.forgetful.or(Some(at).filter(|_| all));
-            }
-            Err(error) => self.wrong.push(format!("the disk of broker {at} cannot be damaged: {error}")),
+        for id in ids {
+            self.rotten.insert(*id, (at, newest));
+            self.damage.record(*id, at, newest);
         }
+    }
+
+    pub(crate) fn lose_log(&mut self, at: usize) {
+        let id = partition_id(self.decay.below(PARTITIONS as u64) as u32);
+        if self.probe(at, id).is_none() || !self.write_back(at) {
+            return;
+        }
+        self.crash(at);
+        if self.can_be_missed(at, id) && self.damage.expend(id, at) {
+            self.note_damage(at, &[id]);
+            self.ruin_log(at, id).expect("the log can be damaged");
+            self.coverage.counts.add("lost logs", 1);
+        }
+    }
+
+    pub(crate) fn lose_meta_log(&mut self, at: usize) {
+        if self.hosts[at].broker.is_none() {
+            return;
+        }
+        // The length of the meta log is recorded in a file that is not synced, so a power cut could hide the loss.
+        self.crash_as(at, Crash::ProcessDies);
+        if self.founders > 1 {
+            let all = partitions();
+            let has_majorities = self.founders == 3 || all.iter().all(|id| self.can_be_missed(at, *id));
+            if !has_majorities || !self.expend_all(at) {
+                return;
+            }
+            self.note_damage(at, &all);
+            self.forgetful = Some(at);
+        }
+        self.ruin_records(at).expect("the meta log can be damaged");
+        self.coverage.counts.add("lost meta logs", 1);
+    }
+
+    pub(crate) fn lose_journal(&mut self, at: usize) {
+        if self.hosts[at].broker.is_some() && self.expend_all(at) {
+            self.crash(at);
+            let kind = self.decay.below(JOURNAL_DAMAGES);
+            self.ruin_journal(at, kind).expect("the journal can be damaged");
+        }
+    }
+
+    pub(crate) fn lose_control(&mut self, may_lose_meta_log: bool) {
+        if self.hosts[0].broker.is_none() {
+            return;
+        }
+        if may_lose_meta_log && self.decay.once_in(4) {
+            self.lose_meta_log(0);
+        }
+        self.crash_as(0, Crash::ProcessDies);
+        self.ruin_control(0).expect("the control partition can be damaged");
+        self.hosts[0].control_ruined = true;
+        self.coverage.counts.add("lost control logs", 1);
+    }
+
+    fn expend_all(&mut self, at: usize) -> bool {
+        let all = partitions();
+        all.iter().all(|id| self.damage.may_expend(*id, at))
+            && all.iter().all(|id| self.damage.expend(*id, at))
     }
 
     /// Deletes, truncates or corrupts the journal's files, if they have live records.
@@ -138,11 +140,12 @@ impl World {
             }
             file.sync()?;
         }
-        let newest = self.newest_replica(at);
-        let damaged = partitions().into_iter().filter(|id| *id != PartitionId::CONTROL);
-        self.rotten.extend(damaged.map(|id| (id, (at, newest))));
+        tracing::info!("damage: the journal of host {at}, kind {kind}");
+        let mut damaged = partitions();
+        damaged.retain(|id| *id != PartitionId::CONTROL);
+        self.note_damage(at, &damaged);
         self.forgetful = Some(at);
-        self.coverage.counts.damaged_journals += 1;
+        self.coverage.counts.add("damaged journals", 1);
         fs.sync_dir(root())
     }
 
@@ -150,6 +153,7 @@ impl World {
     fn ruin_records(&mut self, at: usize) -> std::io::Result<()> {
         let fs = Arc::clone(&self.hosts[at].fs);
         let kind = self.decay.below(4);
+        tracing::info!("damage: the meta log of host {at}, kind {kind}");
         // A meta log is not made anew on a full disk.
         fs.set_quota(None);
         for path in [1, 2].map(|sequence| paths::meta_path(root(), sequence)) {
@@ -195,7 +199,9 @@ impl World {
         let home = paths::partition_home(root(), id);
         let segments = segments(&*fs, &home)?;
         let some = segments[self.decay.below(segments.len() as u64) as usize].clone();
-        match self.decay.below(5) {
+        let kind = self.decay.below(5);
+        tracing::info!("damage: the log of {id} on host {at}, kind {kind}, {}", some.display());
+        match kind {
             0 | 1 => {
                 fs.remove_dir_all(&home)?;
                 return fs.sync_dir(&paths::topic_dir(root(), id.topic));
@@ -237,7 +243,8 @@ impl World {
 
     /// Whether a replica may say that it takes no part: its disk was damaged after it was made.
     pub(crate) fn may_be_closed(&self, at: usize, id: PartitionId) -> bool {
-        let Some((_, newest)) = self.rotten.get(&id).filter(|(host, _)| *host == at) else {
+        let latest = self.rotten.get(&id).filter(|(host, _)| *host == at).map(|(_, newest)| *newest);
+        let Some(newest) = latest.or(self.damage.newest_damaged(id, at)) else {
             return self.is_given_up(at, id) || self.wiped == Some(id);
         };
         let catalog = self.hosts[at].broker.as_ref().and_then(|broker| broker.catalog.as_ref());
@@ -247,7 +254,7 @@ impl World {
         // A start that replays a replacement may close the old log when its catalog already has the new replica.
         let records = MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default();
         let has_old_log = records.get(&id).is_none_or(|record| record.replica_id <= newest.0);
-        has_old_log || here.is_none_or(|(_, replica)| replica <= *newest)
+        has_old_log || here.is_none_or(|(_, replica)| replica <= newest)
     }
 
     /// Whether a partition's only replica was on a broker that does not know any more whether it ever had an entry.

@@ -23,7 +23,13 @@ const TWO_HOURS: u64 = 7200;
 
 /// Runs the seeds of `CAUDAL_SEEDS`, or so many in the short and in the full form. Returns their number.
 pub(crate) fn for_each_seed(counts: (u64, u64), mut run: impl FnMut(u64)) -> usize {
-    let seeds = crate::seeds(&crate::Plan { seeds: counts, ..crate::THREE });
+    let seeds = match std::env::var("CAUDAL_SEEDS") {
+        Ok(text) => {
+            let (first, last) = text.split_once("..").expect("CAUDAL_SEEDS=FIRST..LAST");
+            first.parse().expect("a number")..last.parse().expect("a number")
+        }
+        Err(_) => 0..caudal_harness::suite::size(counts.0, counts.1),
+    };
     let failed: Vec<u64> =
         seeds.clone().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();
     assert!(

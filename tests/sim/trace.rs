@@ -11,7 +11,7 @@ pub(crate) struct Trace {
 }
 
 /// The hashes of a whole life.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Digest {
     /// Of all outputs, and of the disks at every crash.
     pub(crate) all: u32,

@@ -1,39 +1,28 @@
 //! The world of one seed: clients, brokers, disks that lie, a network that does not care, and what happens to them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use caudal_broker::ids::{Offset, PartitionId, ReplicaId, TopicId};
 use caudal_broker::node::{Acks, Call, Input, Now, Reply, Ticket};
 use caudal_broker::runtime::shard::ShardInput;
 use caudal_broker::state::{NewTopic, Request};
-use caudal_harness::history::{Event, Partition, RecordId, Violation, check};
+use caudal_harness::history::{Event, Partition, RecordId};
 
 use crate::agreement::Agreement;
-use crate::broker::SHARDS;
-use crate::coverage::{Counts, Coverage};
-use crate::frames;
+use crate::coverage::Coverage;
+use crate::faults::budget::Budget;
 use crate::hosts::{Host, identity, node};
 use crate::members::Members;
 use crate::network::Network;
 use crate::recorder::Recorder;
 use crate::replies::Waiting;
 use crate::rng::Rng;
-use crate::trace::{Digest, Trace};
+use crate::trace::Trace;
 use crate::words::Words;
 use crate::writer::Writer;
 
 pub(crate) const PARTITIONS: i32 = 3;
 const WRITERS: u32 = 6;
-
-/// From this seed on, every life has a memory topic.
-pub(crate) const MEMORY_SEEDS: u64 = 1_000_000;
-
-/// The seeds whose brokers have follower fetching. Half of them are below [`MEMORY_SEEDS`].
-pub(crate) const FOLLOWER_SEEDS: [Range<u64>; 2] = [500_000..MEMORY_SEEDS, 1_500_000..2_000_000];
-
-/// The seeds whose logs write an index file after every few batches. Half of them are below [`MEMORY_SEEDS`].
-pub(crate) const INDEXING_SEEDS: [Range<u64>; 2] = [400_000..500_000, 1_400_000..1_500_000];
 
 fn topic() -> TopicId {
     TopicId(uuid::Uuid::from_u128(0xca0d_a100))
@@ -43,14 +32,6 @@ pub(crate) fn partition_id(partition: Partition) -> PartitionId {
     PartitionId { topic: topic(), partition: partition as i32 }
 }
 
-/// What a run came to.
-pub(crate) struct Outcome {
-    /// What is wrong; empty when nothing is.
-    pub(crate) violations: Vec<String>,
-    pub(crate) digest: Digest,
-    pub(crate) counts: Counts,
-}
-
 pub(crate) struct World {
     pub(crate) seed: u64,
     pub(crate) rng: Rng,
@@ -58,6 +39,7 @@ pub(crate) struct World {
     pub(crate) decay: Rng,
     /// Logs that a disk lost or damaged, on which host, and the last replica that there was then.
     pub(crate) rotten: BTreeMap<PartitionId, (usize, ReplicaId)>,
+    pub(crate) damage: Budget,
     /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
     /// A partition whose logs a scene has deleted.
@@ -79,7 +61,12 @@ pub(crate) struct World {
     /// Idle partitions rest, as they do on a broker with thousands.
     pub(crate) rests: bool,
     pub(crate) follower_fetching: bool,
-    /// Whether outputs are hashed for the digest.
+    /// Logs write an index file after every few batches.
+    pub(crate) indexes_often: bool,
+    pub(crate) switches_durability: bool,
+    /// Whether the workload's checks tolerate a trim.
+    pub(crate) allows_trims: bool,
+    /// Whether outputs and disks are hashed for the digest.
     pub(crate) traced: bool,
     pub(crate) snapshot_entries: u64,
     /// The record that followers have served at each offset.
@@ -113,26 +100,11 @@ pub(crate) struct World {
     pub(crate) trimmed: BTreeMap<Partition, Offset>,
 }
 
-/// Lives the life of a seed: `steps` of chaos among `hosts` brokers, then healing and the last reads.
-pub(crate) fn run(seed: u64, hosts: usize, steps: u64) -> Outcome {
-    let mut world = World::new(seed, hosts);
-    world.found();
-    for _ in 0..steps {
-        world.step();
-        if world.follower_fetching {
-            world.read_followers();
-        }
-    }
-    world.heal();
-    world.check_followers();
-    world.outcome()
-}
-
 impl World {
     pub(crate) fn new(seed: u64, hosts: usize) -> World {
         let heavy = hosts > 1 && seed % 4 == 1;
         let power_cuts = !(hosts > 1 && seed % 8 == 6);
-        let memory = !power_cuts || seed >= MEMORY_SEEDS;
+        let memory = !power_cuts;
         let writers = (0..WRITERS).map(|number| {
             // What a leader alone acknowledged may vanish: an idempotent writer would be stopped by the gap, rightly.
             let acks = if number == 5 { Acks::Leader } else { Acks::All };
@@ -149,6 +121,7 @@ impl World {
             faults: Rng::new(seed, "faults"),
             decay: Rng::new(seed, "decay"),
             rotten: BTreeMap::new(),
+            damage: Budget::default(),
             forgetful: None,
             wiped: None,
             hosts: (0..hosts).map(founder).collect(),
@@ -159,8 +132,11 @@ impl World {
             power_cuts,
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
             rests: seed % 3 == 2,
-            follower_fetching: FOLLOWER_SEEDS.iter().any(|seeds| seeds.contains(&seed)),
-            traced: true,
+            follower_fetching: false,
+            indexes_often: false,
+            switches_durability: false,
+            allows_trims: true,
+            traced: false,
             snapshot_entries: 6,
             served_by_followers: BTreeMap::new(),
             steps: 0,
@@ -242,6 +218,7 @@ impl World {
             probe.is_some_and(|probe| probe.ready)
         };
         let Some(at) = self.hosts.iter().position(leads) else { return };
+        tracing::info!("request to host {at}: {request:?}");
         let ticket = self.ticket(at, waiting);
         self.input(
             at,
@@ -255,6 +232,7 @@ impl World {
             let trimmed = self.trimmed.entry(partition.partition as u32).or_default();
             *trimmed = (*trimmed).max(*before);
         }
+        let _span = tracing::info_span!("host", at).entered();
         let now = self.now_at(at);
         if let Some(broker) = &mut self.hosts[at].broker {
             broker.input(now, partition, input);
@@ -291,83 +269,42 @@ impl World {
         }
     }
 
-    fn step(&mut self) {
-        if !self.wrong.is_empty() {
-            return;
-        }
-        self.steps += 1;
-        let at = self.rng.below(self.hosts.len() as u64) as usize;
-        if self.hosts[at].broker.is_none() {
-            // A machine that is down stays so for a while, where others go on.
-            let repaired = self.hosts[at].down_until <= self.steps;
-            if self.founders == 1 || (repaired && self.rng.once_in(8)) {
-                self.start(at);
-            }
-            return;
-        }
-        self.now.mono_ms += 1;
-        self.now.wall_ms += self.rng.below(3) as i64 - i64::from(self.rng.once_in(50)) * 500;
-        match self.rng.below(100) {
-            0..22 => self.produce(),
-            22..28 => self.repeat(),
-            28..46 => self.pass_and_deliver(at),
-            46..56 => self.sync_if_running(at),
-            56..68 => self.pulse_of(at),
-            72 | 73 if self.may_lose_records() && self.founders > 1 => self.cut_power_before_sync(),
-            68..74 => self.read(),
-            74..91 => self.tick_if_running(at),
-            91..93 => self.trim(),
-            93 if self.switches_durability() => self.switch_durability(),
-            93 => self.init_producer(),
-            94 if self.founders > 3 => self.operate(),
-            // Agreement takes time that one broker alone does not need.
-            _ if self.founders > 1 && !self.rng.once_in(5) => self.pulse_of(at),
-            _ => self.fault(),
-        }
-        self.member_step();
+    /// Takes all responses, and checks what must hold between the replicas at every moment.
+    pub(crate) fn check_replicas(&mut self) {
         for at in 0..self.hosts.len() {
             self.take_replies(at);
         }
-        if let Err(why) = self.agreement.check(&self.hosts) {
-            self.wrong.push(why);
-        }
+        self.wrong.extend(self.agreement.check(&self.hosts).err());
         self.coverage.look(&self.hosts);
         if self.founders > 3 {
             self.switch_off();
         }
     }
 
-    fn pass_and_deliver(&mut self, at: usize) {
-        if !self.hosts[at].paused {
-            let shard = self.rng.below(u64::from(SHARDS)) as usize;
-            self.pass(at, shard);
-        }
-        self.deliver();
+    pub(crate) fn unpaused(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|at| !self.hosts[*at].paused).collect()
     }
 
-    fn sync_if_running(&mut self, at: usize) {
-        if !self.hosts[at].paused {
-            self.sync(at);
-        }
-    }
-
-    fn tick_if_running(&mut self, at: usize) {
-        self.ticks += 1;
-        self.now.mono_ms += 30;
-        self.now.wall_ms += 30;
-        for host in 0..self.hosts.len() {
-            // Clocks of machines run alike, but for one that is busy.
-            if !self.hosts[host].paused && (host != at || self.rng.once_in(2)) {
-                self.tick(host);
+    /// The brokers that are not paused do their work and exchange messages so many times, while no time passes.
+    pub(crate) fn exchange(&mut self, times: usize) {
+        let unpaused = self.unpaused();
+        for _ in 0..times {
+            for at in &unpaused {
+                self.round_trip(*at);
             }
+            self.deliver();
         }
     }
 
-    fn pulse_of(&mut self, at: usize) {
-        if !self.hosts[at].paused {
-            self.round_trip(at);
+    /// A tenth of a second for the brokers that are not paused.
+    pub(crate) fn pulse_unpaused(&mut self, exchanges: usize) {
+        self.ticks += 1;
+        self.now.mono_ms += 100;
+        self.now.wall_ms += 100;
+        for at in self.unpaused() {
+            self.tick(at);
         }
-        self.deliver();
+        self.exchange(exchanges);
     }
 
     /// A tenth of a second in which everybody has time for everything.
@@ -393,7 +330,7 @@ impl World {
     }
 
     /// A command of the control partition: its log is snapshotted and cut, and no id is given twice.
-    fn init_producer(&mut self) {
+    pub(crate) fn init_producer(&mut self) {
         self.ask_control(Waiting::Producer, Request::InitProducer { continue_from: None });
     }
 
@@ -420,89 +357,5 @@ impl World {
                 Call::Trim { partition: id, before, validate_only: false },
             )),
         );
-    }
-
-    /// The faults end, everything unsettled is settled, and everything there is is read.
-    fn heal(&mut self) {
-        if !self.wrong.is_empty() {
-            return;
-        }
-        self.network.faulty = false;
-        self.network.heal();
-        self.resume();
-        for at in 0..self.hosts.len() {
-            self.hosts[at].fs.set_quota(None);
-            self.crash(at);
-        }
-        for at in 0..self.hosts.len() {
-            self.start(at);
-        }
-        for pulse in 0..600 {
-            if pulse % 10 == 0 {
-                self.members_pulse();
-            } else if pulse % 3 == 0 {
-                self.classic_pulse();
-            }
-            self.pulse();
-            self.switch_off();
-            self.coverage.look(&self.hosts);
-            if pulse % 5 == 4 {
-                for at in 0..self.hosts.len() {
-                    if self.hosts[at].broker.is_none() {
-                        self.start(at);
-                    }
-                }
-                self.undrain();
-                self.delete_forgotten();
-                self.join_again();
-                for at in 0..self.writers.len() {
-                    self.writers[at].lose_patience();
-                    self.repeat_of(at);
-                }
-                let joined = self.hosts.iter().all(|host| host.identity.is_some());
-                let settled = joined && self.writers.iter().all(|writer| writer.outstanding.is_empty());
-                if settled && self.agreement.disagreement(&self.hosts).is_none() && self.unshared().is_none()
-                {
-                    break;
-                }
-            }
-        }
-        // What the brokers know by now they say.
-        self.pulse();
-        if let Some(writer) = self.writers.iter().find(|writer| !writer.outstanding.is_empty()) {
-            self.wrong.push(format!("writer {} is never answered: {:?}", writer.number, writer.refused));
-        }
-        self.wrong.extend(self.agreement.disagreement(&self.hosts));
-        self.wrong.extend(self.unshared());
-        self.history.push(Event::FinalReads);
-        for partition in 0..PARTITIONS as u32 {
-            self.read_all(partition);
-        }
-        for (at, host) in self.hosts.iter().enumerate() {
-            // A machine that was switched off may have had its last logs half deleted.
-            if !host.gone {
-                let wrong = frames::check(&*host.fs).into_iter();
-                self.wrong.extend(wrong.map(|why| format!("broker {at}: {why}")));
-            }
-            let violations = host.fs.violations();
-            self.wrong.extend(violations.into_iter().map(|violation| format!("disk {at} saw: {violation}")));
-        }
-    }
-
-    fn outcome(mut self) -> Outcome {
-        // A life that ended early has no last reads to judge by.
-        if self.history.contains(&Event::FinalReads) {
-            let violations: Vec<Violation> =
-                if self.may_lose_records() { self.check_with_losses() } else { check(&self.history) };
-            self.wrong.extend(violations.into_iter().map(|violation| format!("{violation:?}")));
-        }
-        for host in &self.hosts {
-            self.trace.add_disk(host.fs.durable_hash());
-        }
-        Outcome {
-            violations: self.wrong,
-            digest: self.trace.digest(),
-            counts: Counts { leaders: self.agreement.leaders(), ..self.coverage.counts },
-        }
     }
 }

@@ -177,6 +177,21 @@ impl World {
         self.repeat_of(at);
     }
 
+    /// All writers stop waiting for responses, and the idempotent ones send their batches again.
+    pub(crate) fn retry_writes(&mut self) {
+        for at in 0..self.writers.len() {
+            self.writers[at].lose_patience();
+            self.repeat_of(at);
+        }
+    }
+
+    pub(crate) fn check_writes_settled(&self) -> Result<(), String> {
+        match self.writers.iter().find(|writer| !writer.outstanding.is_empty()) {
+            Some(writer) => Err(format!("writer {} gets no response: {:?}", writer.number, writer.refused)),
+            None => Ok(()),
+        }
+    }
+
     pub(crate) fn repeat_of(&mut self, at: usize) {
         let writer = &self.writers[at];
         if !writer.idempotent || writer.outstanding.is_empty() {

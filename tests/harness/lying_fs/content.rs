@@ -225,19 +225,20 @@ impl Content {
         !self.pending.is_empty()
     }
 
-    /// Flips bits at rest.
-    pub(super) fn flip(&mut self, position: u64, mask: u8) {
+    /// Changes a byte on the disk and in the cache.
+    pub(super) fn change_at_rest(&mut self, position: u64, change: impl Fn(u8) -> u8) {
         for pending in &mut self.pending {
             if let Pending::Sector(number, sector) = pending
                 && *number == position / SECTOR as u64
             {
-                Sector::make_mut(sector)[position as usize % SECTOR] ^= mask;
+                let byte = &mut Sector::make_mut(sector)[position as usize % SECTOR];
+                *byte = change(*byte);
             }
         }
         for image in [&mut self.cached, &mut self.durable] {
             let mut byte = [0];
             if image.read(position, &mut byte) == 1 {
-                image.write(position, &[byte[0] ^ mask]);
+                image.write(position, &[change(byte[0])]);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! One seeded run: writers with keys, cleaners in short steps, and all faults of the simulator.
+//! The workload of compaction: writers with keys, and cleaners that work in short steps.
 
 use std::sync::Arc;
 
@@ -12,8 +12,12 @@ use super::cluster::{Cluster, EAGER, home, partitions};
 use super::model::read;
 use crate::agreement::catalog;
 use crate::broker::SHARDS;
+use crate::faults::Fault;
 use crate::rng::Rng;
 use crate::rot::AtOnce;
+use crate::runner::Workload;
+use crate::runner::healing::Healing;
+use crate::runner::scenario::Scenario;
 use crate::world::{PARTITIONS, World, partition_id};
 
 /// Few keys are frequent, many are rare, and some records have none.
@@ -35,50 +39,38 @@ fn with_keys(records: &[RecordId], timestamp: i64, padding: usize) -> (Builder, 
     (builder, codecs.get(rng.below(12) as usize).copied().unwrap_or_default())
 }
 
-struct Chaos {
+pub(crate) struct Chaos {
     cluster: Cluster,
     rng: Rng,
     /// Whether the policy may contain `delete`. Otherwise the log start must stay, although the retention is short.
     deletes: bool,
-}
-
-/// Returns the cluster after healing. Its world lists what went wrong.
-pub(super) fn run(seed: u64, brokers: usize, steps: u64) -> Cluster {
-    let (mut world, mut rng) = (World::new(seed, brokers), Rng::new(seed, "compaction"));
-    world.memory |= seed % 8 == 7;
-    world.writers.iter_mut().for_each(|writer| writer.build = with_keys);
-    let deletes = rng.once_in(3);
-    let retention = ("retention.ms", if deletes { "16000" } else { "1000" });
-    let mut cluster = Cluster::new(world, &[&EAGER[..], &[retention]].concat());
-    let is_compacted = |catalog: Arc<Catalog>| catalog.topic("t").is_some_and(|topic| topic.config.compacts);
-    assert!(catalog(&cluster.world.hosts).is_some_and(is_compacted), "seed {seed}");
-    cluster.key_map.bytes = 16 * [4, 8, 16, 4096][rng.below(4) as usize];
-    cluster.world.network.faulty = true;
-    let mut chaos = Chaos { cluster, rng, deletes };
-    for _ in 0..steps {
-        if chaos.cluster.world.wrong.is_empty() {
-            chaos.step();
-        }
-    }
-    let mut cluster = chaos.cluster;
-    cluster.heal();
-    if !deletes && cluster.models.values().any(|model| model.start > 0) {
-        cluster.world.wrong.push("records were deleted without `delete` in the policy".into());
-    }
-    cluster
+    damages_files: bool,
 }
 
 impl Chaos {
-    fn step(&mut self) {
+    pub(crate) fn new(mut world: World, scenario: &Scenario) -> Chaos {
+        let seed = world.seed;
+        let mut rng = Rng::new(seed, "compaction");
+        world.writers.iter_mut().for_each(|writer| writer.build = with_keys);
+        let deletes = rng.once_in(3);
+        world.allows_trims = deletes;
+        let retention = ("retention.ms", if deletes { "16000" } else { "1000" });
+        let mut cluster = Cluster::new(world, &[&EAGER[..], &[retention]].concat());
+        let is_compacted =
+            |catalog: Arc<Catalog>| catalog.topic("t").is_some_and(|topic| topic.config.compacts);
+        assert!(catalog(&cluster.world.hosts).is_some_and(is_compacted), "seed {seed}");
+        cluster.key_map.bytes = 16 * [4, 8, 16, 4096][rng.below(4) as usize];
+        Chaos { cluster, rng, deletes, damages_files: scenario.has(Fault::BadCleanFile) }
+    }
+}
+
+impl Workload for Chaos {
+    fn cluster(&mut self) -> &mut dyn Healing {
+        &mut self.cluster
+    }
+
+    fn step(&mut self, at: usize) {
         let world = &mut self.cluster.world;
-        world.steps += 1;
-        let at = self.rng.below(world.hosts.len() as u64) as usize;
-        let host = &world.hosts[at];
-        if host.broker.is_none()
-            && (world.founders == 1 || (host.down_until <= world.steps && self.rng.once_in(6)))
-        {
-            world.start(at);
-        }
         let runs = !world.hosts[at].paused;
         match self.rng.below(200) {
             0..50 => world.produce(),
@@ -89,22 +81,18 @@ impl Chaos {
             106..120 => self.read(),
             120 => self.alter(),
             121 if self.deletes => world.trim(),
-            129..135 if world.founders > 3 => world.operate(),
-            129..135 if world.founders == 3 => self.damage(at),
-            122 if world.may_lose_records() && world.founders > 1 => world.cut_power_before_sync(),
-            123..129 => world.fault(),
+            122..128 if self.damages_files => self.damage(at),
             _ => self.pulse(),
         }
-        let world = &mut self.cluster.world;
-        (0..world.hosts.len()).for_each(|at| world.take_replies(at));
-        world.wrong.extend(world.agreement.check(&world.hosts).err());
-        if world.founders > 3 {
-            world.switch_off();
-        }
+    }
+
+    fn observe(&mut self) {
         self.cluster.observe();
         self.check_trust();
     }
+}
 
+impl Chaos {
     /// A replica treats its clean files as damaged if they differ from the majority's. Without damage they never may.
     fn check_trust(&mut self) {
         let world = &mut self.cluster.world;
@@ -122,16 +110,9 @@ impl Chaos {
     /// A tenth of a second for the brokers that are not paused, with one step of each cleaner.
     fn pulse(&mut self) {
         let world = &mut self.cluster.world;
-        world.now.mono_ms += 100;
-        world.now.wall_ms += 100;
-        let running: Vec<usize> = (0..world.hosts.len()).filter(|at| !world.hosts[*at].paused).collect();
-        running.iter().for_each(|at| world.tick(*at));
-        for _ in 0..2 {
-            running.iter().for_each(|at| world.round_trip(*at));
-            world.deliver();
-            world.deliver();
-        }
-        for at in running {
+        world.pulse_unpaused(3);
+        world.deliver();
+        for at in world.unpaused() {
             self.cluster.clean(at);
         }
     }
@@ -175,7 +156,7 @@ impl Chaos {
                 Err(_) if cluster.world.hosts[at].planned => continue,
                 Err(error) => Err(error.to_string()),
             };
-            cluster.counts.complete_reads += 1;
+            cluster.world.coverage.counts.add("complete reads", 1);
             let failure = checked.err().map(|why| format!("broker {at}, {id}, read of {from}..{end}: {why}"));
             cluster.world.wrong.extend(failure);
         }
@@ -199,8 +180,7 @@ impl Chaos {
         let id = self.some_partition();
         let files = self.cluster.clean_files(at, id);
         let world = &mut self.cluster.world;
-        let is_spared = world.rotten.get(&id).is_some_and(|(host, _)| *host != at);
-        if files.is_empty() || is_spared || world.hosts[at].planned {
+        if files.is_empty() || world.hosts[at].planned || !world.damage.expend(id, at) {
             return;
         }
         let (fs, path) =
@@ -211,10 +191,9 @@ impl Chaos {
                 .and_then(|length| fs.flip(path, self.rng.below(length), 1 << self.rng.below(8))),
         };
         damaged.expect("a file that can be damaged");
-        if !world.rotten.contains_key(&id) {
-            world.rotten.insert(id, (at, world.newest_replica(at)));
-        }
-        self.cluster.counts.damaged += 1;
+        tracing::info!("damage: {} on host {at}", path.display());
+        world.note_damage(at, &[id]);
+        world.coverage.counts.add("damaged clean files", 1);
         if self.rng.once_in(2) {
             self.cluster.scrub(at, id);
         }

@@ -1,7 +1,6 @@
 //! A world whose topic is compacted: it runs the cleaners, and keeps a model of each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::AddAssign;
 use std::path::{Path, PathBuf};
 
 use caudal_broker::ids::{Offset, PartitionId};
@@ -35,22 +34,6 @@ pub(super) struct Counts {
     pub(super) full_maps: u64,
     /// Clean files with records from another replica.
     pub(super) fetched: u64,
-    /// Clean files that were changed or deleted.
-    pub(super) damaged: u64,
-    pub(super) removed_tombstones: u64,
-    /// Reads that reached the end of a partition, and were checked.
-    pub(super) complete_reads: u64,
-}
-
-impl AddAssign for Counts {
-    fn add_assign(&mut self, other: Counts) {
-        self.interrupted += other.interrupted;
-        self.full_maps += other.full_maps;
-        self.fetched += other.fetched;
-        self.damaged += other.damaged;
-        self.removed_tombstones += other.removed_tombstones;
-        self.complete_reads += other.complete_reads;
-    }
 }
 
 pub(super) struct Cluster {

@@ -7,73 +7,33 @@ use caudal_harness::history::Event;
 
 use super::cluster::{Cluster, EAGER, LARGE_MAP, partitions};
 use super::model::{Record, check_searches};
-use crate::world::partition_id;
+use crate::runner::healing::{self, Healing};
+use crate::world::{World, partition_id};
 
-/// How long healing may take.
-const SECONDS: usize = 120;
-
-impl Cluster {
-    pub(super) fn heal(&mut self) {
-        if !self.world.wrong.is_empty() {
-            return;
-        }
-        let world = &mut self.world;
-        world.network.faulty = false;
-        world.network.heal();
-        world.network.drops = Box::new(|_| false);
-        for at in 0..world.hosts.len() {
-            world.hosts[at].fs.set_quota(None);
-            world.hosts[at].ahead_ms = 0;
-            world.crash(at);
-        }
-        self.held.clear();
-        self.key_map = LARGE_MAP;
-        let mut unsettled = Ok(());
-        for _ in 0..SECONDS {
-            self.help();
-            self.pulses(10);
-            unsettled = self.settled();
-            if unsettled.is_ok() || !self.world.wrong.is_empty() {
-                break;
-            }
-        }
-        let failure = unsettled.and_then(|()| self.check_history()).err();
-        self.world.wrong.extend(failure);
-        for id in partitions() {
-            let (model, replicas) = (&self.models[&id], self.replicas(id));
-            let left = replicas.first().and_then(|at| self.read_all(*at, id).ok()).unwrap_or_default();
-            let is_removed = |record: &&&Record| record.is_tombstone() && !left.contains(record);
-            self.counts.removed_tombstones +=
-                model.newest(0, model.end).iter().filter(is_removed).count() as u64;
-        }
-        let violations: Vec<String> = self.world.hosts.iter().flat_map(|host| host.fs.violations()).collect();
-        self.world.wrong.extend(violations);
+impl Healing for Cluster {
+    fn world(&mut self) -> &mut World {
+        &mut self.world
     }
 
-    /// What operators, writers and scrubs do meanwhile.
-    fn help(&mut self) {
-        let world = &mut self.world;
-        world.switch_off();
-        for at in 0..world.hosts.len() {
-            if world.hosts[at].broker.is_none() {
-                world.start(at);
-            }
-        }
-        world.undrain();
-        world.join_again();
-        for at in 0..world.writers.len() {
-            world.writers[at].lose_patience();
-            world.repeat_of(at);
-        }
+    fn end_faults(&mut self) {
+        self.world.network.drops = Box::new(|_| false);
+        self.held.clear();
+        self.key_map = LARGE_MAP;
+    }
+
+    fn calm_pulse(&mut self) {
+        self.pulses(1);
+    }
+
+    fn retry(&mut self) {
+        self.world.retry_writes();
         self.alter(&EAGER);
         partitions().for_each(|id| self.replicas(id).into_iter().for_each(|at| self.scrub(at, id)));
     }
 
     fn settled(&mut self) -> Result<(), String> {
         self.observe();
-        if let Some(writer) = self.world.writers.iter().find(|writer| !writer.outstanding.is_empty()) {
-            return Err(format!("writer {} gets no response: {:?}", writer.number, writer.refused));
-        }
+        self.world.check_writes_settled()?;
         self.world.agreement.disagreement(&self.world.hosts).map_or(Ok(()), Err)?;
         for id in partitions() {
             let mut all = Vec::new();
@@ -89,6 +49,33 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    fn finish(&mut self) {
+        self.world.wrong.extend(self.check_history().err());
+        if !self.world.allows_trims && self.models.values().any(|model| model.start > 0) {
+            self.world.wrong.push("records were deleted without `delete` in the policy".into());
+        }
+        for (id, model) in &self.models {
+            let left =
+                self.replicas(*id).first().and_then(|at| self.read_all(*at, *id).ok()).unwrap_or_default();
+            let is_removed = |record: &&&Record| record.is_tombstone() && !left.contains(record);
+            let removed = model.newest(0, model.end).iter().filter(is_removed).count();
+            self.world.coverage.counts.add("removed tombstones", removed as u64);
+        }
+        self.world.coverage.counts.add_all([
+            ("interrupted cleanings", self.counts.interrupted),
+            ("full key maps", self.counts.full_maps),
+            ("fetched clean files", self.counts.fetched),
+        ]);
+    }
+}
+
+impl Cluster {
+    /// Ends a scene: all brokers crash, and must then arrive at the same records.
+    pub(super) fn heal(&mut self) {
+        healing::end_faults(self);
+        healing::restart_and_finish(self);
     }
 
     /// The records of a replica, if it is completely cleaned. Only its last record may be a tombstone.
@@ -109,9 +96,6 @@ impl Cluster {
 
     /// The models come from the logs, so they must agree with what the writers were told.
     fn check_history(&self) -> Result<(), String> {
-        if self.world.may_lose_records() {
-            return Ok(());
-        }
         let records =
             self.models.iter().flat_map(|(id, model)| model.records.values().map(move |it| (*id, it)));
         let (mut ids, mut places) = (BTreeSet::new(), BTreeSet::new());
@@ -123,15 +107,18 @@ impl Cluster {
             }
             places.insert((id, offset));
         }
-        let mut starts = BTreeMap::new();
+        let mut homes = BTreeMap::new();
         for event in &self.world.history {
             if let Event::Sent { partition, record, .. } = event {
-                starts.insert(*record, self.models[&partition_id(*partition)].start);
+                homes.insert(*record, partition_id(*partition));
             }
         }
         let is_wrong = |event: &&Event| match **event {
             Event::Acked { record, offset } => {
-                offset >= starts[&record] && !places.contains(&(record, offset))
+                let id = homes[&record];
+                offset >= self.models[&id].start
+                    && !self.world.may_lose(id, offset)
+                    && !places.contains(&(record, offset))
             }
             Event::Refused { record } => ids.contains(&record),
             _ => false,

@@ -47,7 +47,7 @@ impl Simulation {
     /// A healthy cluster whose topic has these settings.
     pub(super) fn new(seed: u64, brokers: usize, settings: &[(&str, &str)]) -> Simulation {
         println!("seed {seed}, {brokers} brokers");
-        let world = World { traced: false, snapshot_entries: 100, ..World::new(seed, brokers) };
+        let world = World { snapshot_entries: 100, ..World::new(seed, brokers) };
         let mut cluster = Cluster::new(world, settings);
         let world = &mut cluster.world;
         world.hosts.iter_mut().for_each(|host| host.time = None);

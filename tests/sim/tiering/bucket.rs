@@ -17,7 +17,7 @@ pub(crate) struct Bucket {
     pub(crate) is_down: bool,
     /// How often the contents have changed.
     pub(super) version: Cell<u64>,
-    pub(super) counts: RefCell<BTreeMap<&'static str, u64>>,
+    pub(crate) counts: RefCell<BTreeMap<&'static str, u64>>,
     rng: RefCell<Rng>,
     /// Requests that are still on their way: a name, and its new bytes or its deletion.
     late: RefCell<Vec<(String, Option<Bytes>)>>,

@@ -168,7 +168,7 @@ impl Cluster {
         self.world.wrong.extend(failure);
     }
 
-    fn check_drained(&self, id: PartitionId) -> Result<(), String> {
+    pub(crate) fn check_drained(&self, id: PartitionId) -> Result<(), String> {
         let (tiers, at) =
             (self.tiers.as_ref().expect("a bucket"), self.leaders(id).pop().ok_or("no leader")?);
         let (view, reader) = self.published(at, id).zip(self.world.reader_at(at, id)).ok_or("no log")?;

@@ -1,26 +1,26 @@
-//! One seeded run: transactional clients, zombies, plain writers, committed readers, and all faults of the simulator.
+//! The workload of transactions: their clients, zombies, plain writers and committed readers.
 
 use std::collections::BTreeMap;
 
 use caudal_broker::ids::{Offset, PartitionId, Term};
 use caudal_broker::log::ReadError;
-use caudal_broker::node::{Call, Input, Published};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::node::Published;
 
 use super::client::{Client, GROUPS, Shared};
 use super::cluster::Cluster;
 use super::session::group_home;
 use crate::agreement::partitions;
 use crate::broker::SHARDS;
-use crate::hosts::node;
-use crate::replies::{Slot, Waiting};
+use crate::replies::Slot;
 use crate::rng::Rng;
-use crate::world::{PARTITIONS, World, partition_id};
+use crate::runner::Workload;
+use crate::runner::healing::Healing;
+use crate::world::{PARTITIONS, partition_id};
 
 /// The transactional ids, on both coordinators.
 pub(super) const IDS: [&str; 3] = ["a", "b", "d"];
 
-struct Chaos {
+pub(crate) struct Chaos {
     cluster: Cluster,
     shared: Shared,
     /// One for each id, and one that was replaced and does not know it yet.
@@ -30,48 +30,14 @@ struct Chaos {
     stable: BTreeMap<PartitionId, (Term, Offset)>,
 }
 
-/// Returns the cluster after healing. Its world lists what went wrong.
-pub(super) fn run(seed: u64, brokers: usize, steps: u64) -> Cluster {
-    let (mut world, rng) = (World::new(seed, brokers), Rng::new(seed, "transactions"));
-    world.memory |= seed % 8 == 7;
-    world.heavy = false;
-    let compacts = seed.is_multiple_of(4);
-    let settings =
-        [("segment.ms", "1500"), ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
-    run_on(Cluster::new(world, &settings[..if compacts { 3 } else { 1 }]), rng, steps, !compacts)
-}
-
-/// As [`run`], on a cluster that is set up.
-pub(crate) fn run_on(mut cluster: Cluster, mut rng: Rng, steps: u64, trims: bool) -> Cluster {
-    cluster.world.network.faulty = true;
-    let clients = IDS.iter().map(|id| Client::new(id, &mut rng)).collect();
-    let shared = Shared { rng, late: Vec::new(), owners: BTreeMap::new() };
-    let mut chaos = Chaos { cluster, shared, clients, offset_requests: Vec::new(), stable: BTreeMap::new() };
-    for _ in 0..steps {
-        if chaos.cluster.world.wrong.is_empty() {
-            chaos.step(trims);
-        }
+impl Workload for Chaos {
+    fn cluster(&mut self) -> &mut dyn Healing {
+        &mut self.cluster
     }
-    let mut cluster = chaos.cluster;
-    cluster
-        .counts
-        .extend([("crashes", cluster.world.coverage.counts.crashes), ("snapshots", cluster.snapshots.get())]);
-    cluster.tiers.iter_mut().for_each(|tiers| tiers.end_faults());
-    cluster.heal();
-    cluster
-}
 
-impl Chaos {
-    fn step(&mut self, trims: bool) {
-        let (world, rng) = (&mut self.cluster.world, &mut self.shared.rng);
-        world.steps += 1;
-        let at = rng.below(world.hosts.len() as u64) as usize;
-        let host = &world.hosts[at];
-        if host.broker.is_none()
-            && (world.founders == 1 || (host.down_until <= world.steps && rng.once_in(6)))
-        {
-            world.start(at);
-        }
+    fn step(&mut self, at: usize) {
+        let world = &mut self.cluster.world;
+        let rng = &mut self.shared.rng;
         let runs = !world.hosts[at].paused;
         match rng.below(200) {
             0..8 => world.produce(),
@@ -84,24 +50,26 @@ impl Chaos {
             80..92 => self.deliver_late_request(),
             92..102 => self.deliver_late_message(),
             102..104 => self.disturb_client(),
-            104..107 if trims => world.trim(),
-            107..109 => self.transfer(at),
-            109..112 if world.founders > 3 => world.operate(),
-            112 if world.may_lose_records() && world.founders > 1 => world.cut_power_before_sync(),
-            113..119 => world.fault(),
-            119 => self.cluster.reconnect(),
+            104..107 if world.allows_trims => world.trim(),
+            // A coordinator or a participant is replaced without a crash.
+            107..109 => world.transfer_leadership(rng.pick(&partitions()[1..]), at),
             _ => self.cluster.pulses(1),
         }
         self.cluster.world.deliver();
-        (0..self.cluster.world.hosts.len()).for_each(|at| self.cluster.world.take_replies(at));
+    }
+
+    fn observe(&mut self) {
         self.step_clients();
-        let world = &mut self.cluster.world;
-        world.wrong.extend(world.agreement.check(&world.hosts).err());
-        world.wrong.append(&mut self.cluster.ledger.wrong);
-        world.coverage.look(&world.hosts);
-        if world.founders > 3 {
-            world.switch_off();
-        }
+        self.cluster.world.wrong.append(&mut self.cluster.ledger.wrong);
+    }
+}
+
+impl Chaos {
+    pub(crate) fn new(cluster: Cluster) -> Chaos {
+        let mut rng = Rng::new(cluster.world.seed, "transactions");
+        let clients = IDS.iter().map(|id| Client::new(id, &mut rng)).collect();
+        let shared = Shared { rng, late: Vec::new(), owners: BTreeMap::new() };
+        Chaos { cluster, shared, clients, offset_requests: Vec::new(), stable: BTreeMap::new() }
     }
 
     fn step_clients(&mut self) {
@@ -154,16 +122,6 @@ impl Chaos {
         }
     }
 
-    /// A coordinator or a participant is replaced without a crash.
-    fn transfer(&mut self, to: usize) {
-        let all = partitions();
-        let partition = all[1 + self.shared.rng.below(all.len() as u64 - 1) as usize];
-        let Some(at) = self.cluster.leaders(partition).pop() else { return };
-        let ticket = self.cluster.world.ticket(at, Waiting::Other);
-        let call = Call::Transfer { partition, to: node(to) };
-        self.cluster.world.input(at, partition, ShardInput::Machine(Input::Call(ticket, call)));
-    }
-
     /// Reads on every broker that considers itself the leader, and with follower fetching on the others too.
     fn read(&mut self) {
         let (cluster, rng) = (&mut self.cluster, &mut self.shared.rng);
@@ -182,10 +140,8 @@ impl Chaos {
         }
         for at in cluster.leaders(id) {
             let Some(view) = cluster.published(at, id).filter(|view| view.ready) else { continue };
-            // After damage a replica may not know that a transaction has ended, until the marker is repaired.
-            let is_damaged = cluster.world.rotten.contains_key(&id);
             let highest = self.stable.entry(id).or_insert((view.epoch, view.last_stable));
-            if view.epoch >= highest.0 && view.last_stable < highest.1 && !is_damaged {
+            if view.epoch >= highest.0 && view.last_stable < highest.1 {
                 cluster
                     .ledger
                     .wrong

@@ -1,7 +1,6 @@
 //! A world with transactions: it sends their requests, reads as a committed reader, and reports both to the ledger.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use caudal_broker::ids::{Offset, PartitionId};
@@ -15,6 +14,7 @@ use caudal_harness::history::RecordId;
 use caudal_proto::peer;
 
 use super::ledger::Ledger;
+use super::plain::PlainRecords;
 use super::session::{Addressed, Request, Session, group_home, group_name};
 use crate::hosts::node;
 use crate::network::Letter;
@@ -28,7 +28,7 @@ pub(crate) type Response = Result<TransactionReply, Refusal>;
 pub(crate) struct Cluster {
     pub(crate) world: World,
     pub(crate) ledger: Ledger,
-    pub(crate) counts: BTreeMap<&'static str, u64>,
+    plain: PlainRecords,
     /// Every message about a transaction that was sent to another broker, even if it was lost.
     pub(super) messages: Rc<RefCell<Vec<peer::Message>>>,
     /// How many snapshots of topics and coordinators were sent.
@@ -45,7 +45,7 @@ impl Cluster {
         let mut cluster = Cluster {
             world,
             ledger: Ledger::default(),
-            counts: BTreeMap::new(),
+            plain: PlainRecords::default(),
             messages: Rc::default(),
             snapshots: Rc::default(),
             tiers: None,
@@ -60,7 +60,7 @@ impl Cluster {
     }
 
     pub(crate) fn count(&mut self, event: &'static str) {
-        *self.counts.entry(event).or_default() += 1;
+        self.world.coverage.counts.add(event, 1);
     }
 
     /// From now on the network loses these messages.
@@ -93,15 +93,8 @@ impl Cluster {
     pub(crate) fn pulses(&mut self, count: usize) {
         let (world, key_map) = (&mut self.world, KeyMapConfig { bytes: 1 << 14, secret: [7; 16] });
         for _ in 0..count {
-            world.now.mono_ms += 100;
-            world.now.wall_ms += 100;
-            let running: Vec<usize> = (0..world.hosts.len()).filter(|at| !world.hosts[*at].paused).collect();
-            running.iter().for_each(|at| world.tick(*at));
-            for _ in 0..4 {
-                running.iter().for_each(|at| world.round_trip(*at));
-                world.deliver();
-            }
-            for at in running {
+            world.pulse_unpaused(4);
+            for at in world.unpaused() {
                 let now = world.now_at(at);
                 for _ in 0..8 {
                     world.hosts[at].broker.as_mut().and_then(|broker| broker.clean(now, &key_map));
@@ -237,6 +230,7 @@ impl Cluster {
             next = read.next_offset;
         }
         self.ledger.read(partition, (from, next.0), &records);
+        self.ledger.wrong.extend(self.plain.check_read(&self.world, partition, from..next.0, &records).err());
         Ok(records)
     }
 

@@ -1,88 +1,60 @@
 //! The end of a run: the faults stop, the clients are gone, and the brokers must finish every transaction by themselves.
 
-use std::sync::Arc;
-
-use caudal_broker::log::Pace;
-use caudal_broker::node::Input;
-use caudal_broker::runtime::shard::ShardInput;
 use caudal_broker::state::{TransactionReply, TransactionRequest};
 
 use super::client::GROUPS;
 use super::cluster::Cluster;
 use super::session::{Request, group_home};
-use crate::hosts::node;
-use crate::rot::AtOnce;
-use crate::world::{PARTITIONS, partition_id};
+use crate::runner::healing::{self, Healing};
+use crate::world::{PARTITIONS, World, partition_id};
 
-/// How long healing may take.
-const SECONDS: usize = 90;
-
-impl Cluster {
-    /// Ends all cuts, and lets the running brokers notice each other.
-    pub(crate) fn reconnect(&mut self) {
-        self.world.network.heal();
-        let hosts = &self.world.hosts;
-        let running: Vec<usize> = (0..hosts.len()).filter(|at| hosts[*at].broker.is_some()).collect();
-        for at in &running {
-            for other in running.iter().filter(|other| *other != at) {
-                self.world.tell(*at, &|| ShardInput::Machine(Input::PeerUp(node(*other))));
-            }
-        }
-    }
-
-    /// Everything must settle without a restart, and again after all brokers have crashed.
-    pub(crate) fn heal(&mut self) {
-        self.world.network.faulty = false;
-        self.world.resume();
-        self.lose(|_| false);
-        for crashes in [false, true] {
-            self.world.wrong.append(&mut self.ledger.wrong);
-            if !self.world.wrong.is_empty() {
-                return;
-            }
-            for at in 0..self.world.hosts.len() {
-                let host = &mut self.world.hosts[at];
-                host.fs.set_quota(None);
-                (host.ahead_ms, host.slow_until) = (0, 0);
-                if crashes || host.planned {
-                    self.world.crash(at);
-                }
-            }
-            let mut unsettled = Ok(());
-            for _ in 0..SECONDS {
-                self.help();
-                self.pulses(10);
-                unsettled = self.settled();
-                if unsettled.is_ok() || !self.world.wrong.is_empty() || !self.ledger.wrong.is_empty() {
-                    break;
-                }
-            }
-            self.world
-                .wrong
-                .extend(unsettled.err().map(|why| format!("after healing (crashes: {crashes}): {why}")));
-        }
+impl Healing for Cluster {
+    fn world(&mut self) -> &mut World {
         self.world.wrong.append(&mut self.ledger.wrong);
-        let violations: Vec<String> = self.world.hosts.iter().flat_map(|host| host.fs.violations()).collect();
-        self.world.wrong.extend(violations);
+        &mut self.world
     }
 
-    /// What operators and scrubs do meanwhile.
-    pub(crate) fn help(&mut self) {
-        let (world, pace) = (&mut self.world, Arc::new(AtOnce) as Arc<dyn Pace>);
-        world.switch_off();
-        for at in 0..world.hosts.len() {
-            if world.hosts[at].broker.is_none() {
-                world.start(at);
-            }
-            let damaged = world.rotten.keys().filter_map(|id| world.reader_at(at, *id));
-            damaged.for_each(|reader| drop(reader.scrub(0, &pace)));
+    fn end_faults(&mut self) {
+        self.lose(|_| false);
+        if let Some(tiers) = &mut self.tiers {
+            tiers.end_faults();
         }
-        world.undrain();
-        world.join_again();
-        self.reconnect();
+    }
+
+    fn calm_pulse(&mut self) {
+        self.pulses(1);
+    }
+
+    fn retry(&mut self) {
+        self.world.retry_writes();
     }
 
     fn settled(&mut self) -> Result<(), String> {
+        self.check_finished()?;
+        self.world.check_writes_settled()?;
+        for id in (0..PARTITIONS as u32).map(partition_id).filter(|_| self.tiers.is_some()) {
+            self.check_drained(id)?;
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) {
+        let counts = &mut self.world.coverage.counts;
+        counts.add("sent snapshots", self.snapshots.get());
+        if let Some(tiers) = &self.tiers {
+            counts.add_all(tiers.bucket.counts.take());
+        }
+    }
+}
+
+impl Cluster {
+    /// Ends a scene as a seeded run ends.
+    pub(crate) fn heal(&mut self) {
+        healing::end_faults(self);
+        healing::heal(self);
+    }
+
+    fn check_finished(&mut self) -> Result<(), String> {
         for group in 0..GROUPS {
             let (home, list) = (group_home(group), Request::Coordinator(TransactionRequest::List));
             let at = self.leaders(home).pop().ok_or("a coordinator is missing")?;

@@ -137,7 +137,7 @@ fn a_replica_that_begins_at_a_snapshot_knows_the_head_and_the_producers() {
     scene.produce(batch.clone());
     scene.write_cold();
     scene.cluster.pulses(10);
-    scene.cluster.help();
+    scene.cluster.world.maintain();
     scene.lead(follower);
     assert!(scene.cluster.snapshots.get() > 0 && scene.reader().bytes() < 1000);
     assert_eq!(scene.produce(batch), 0, "a duplicate");

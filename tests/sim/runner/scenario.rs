@@ -1,0 +1,135 @@
+//! Everything that a seed chooses before its run begins.
+//!
+//! Each run has only some kinds of faults, at its own rates ("swarm testing"). With all kinds in every run, frequent ones would
+//! undo the states that rare ones need.
+
+use crate::faults::{FAULTS, Fault};
+use crate::rng::Rng;
+use crate::world::World;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkloadKind {
+    Records,
+    Transactions,
+    Queues,
+    Compaction,
+    Tiering,
+    Import,
+}
+
+/// Each workload with its share of the seeds.
+const WORKLOADS: [(WorkloadKind, u64); 6] = [
+    (WorkloadKind::Records, 7),
+    (WorkloadKind::Transactions, 3),
+    (WorkloadKind::Queues, 2),
+    (WorkloadKind::Compaction, 3),
+    (WorkloadKind::Tiering, 3),
+    (WorkloadKind::Import, 1),
+];
+
+/// Each number of brokers with its share of the seeds.
+const SIZES: [(usize, u64); 3] = [(1, 2), (3, 7), (5, 1)];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Durability {
+    Synced,
+    /// A memory topic whose machines never lose power, so that it may lose no record.
+    MemoryWithoutPowerCuts,
+    Memory,
+    /// The topic's owner keeps changing it.
+    Changing,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Scenario {
+    pub(crate) seed: u64,
+    pub(crate) workload: WorkloadKind,
+    pub(crate) brokers: usize,
+    pub(crate) durability: Durability,
+    pub(crate) follower_fetching: bool,
+    /// Logs write an index file after every few batches.
+    pub(crate) indexes_often: bool,
+    /// Segments are rolled by age, so replicas get different boundaries. Some workloads always do that.
+    pub(crate) rolls_by_age: bool,
+    pub(crate) steps: u64,
+    /// The average distance between two faults.
+    pub(crate) steps_per_fault: u64,
+    /// The average distance between two attempts to end a lasting fault.
+    pub(crate) steps_per_relief: u64,
+    /// The host whose disk suffers all damage; `None` if any disk can.
+    pub(crate) bad_disk: Option<usize>,
+    /// The kinds of faults, with their weights.
+    pub(crate) faults: Vec<(Fault, u64)>,
+    /// Whether outputs and disks are hashed, which is slow.
+    pub(crate) is_hashed: bool,
+}
+
+impl Scenario {
+    pub(crate) fn new(seed: u64) -> Scenario {
+        let mut rng = Rng::new(seed, "scenario");
+        let workload = rng.weighted(&WORKLOADS);
+        let brokers = if workload == WorkloadKind::Import { 3 } else { rng.weighted(&SIZES) };
+        let is_records = workload == WorkloadKind::Records;
+        let durability = rng.weighted(&[
+            (Durability::Synced, 10),
+            (Durability::MemoryWithoutPowerCuts, u64::from(brokers > 1)),
+            (Durability::Memory, if workload == WorkloadKind::Queues { 0 } else { 2 }),
+            (Durability::Changing, u64::from(is_records)),
+        ]);
+        // The steps of the records workload are much smaller than those of the others.
+        let scale = if is_records && brokers > 1 { 2 } else { 1 };
+        let mut scenario = Scenario {
+            seed,
+            workload,
+            brokers,
+            durability,
+            follower_fetching: brokers > 1 && rng.once_in(5),
+            indexes_often: rng.once_in(5),
+            rolls_by_age: rng.once_in(2),
+            steps: scale * rng.weighted(&[(250, 4), (500, 3), (1000, 1)]),
+            steps_per_fault: scale * rng.pick(&[20, 40, 80]),
+            steps_per_relief: scale * rng.pick(&[5, 15, 40]),
+            bad_disk: rng.once_in(2).then(|| rng.below(brokers as u64) as usize),
+            faults: Vec::new(),
+            is_hashed: false,
+        };
+        while scenario.faults.is_empty() {
+            let tenths = rng.pick(&[2, 5, 8]);
+            for (fault, weight) in FAULTS {
+                // Moves are the main reason to have five brokers.
+                let tenths = if fault == Fault::Operator { 7 } else { tenths };
+                if fault.applies_to(&scenario) && rng.below(10) < tenths {
+                    scenario.faults.push((fault, weight * rng.pick(&[1, 2, 4])));
+                }
+            }
+        }
+        scenario
+    }
+
+    pub(crate) fn has(&self, fault: Fault) -> bool {
+        self.faults.iter().any(|(kind, _)| *kind == fault)
+    }
+
+    pub(crate) fn kinds_of_faults(&self) -> impl Iterator<Item = Fault> {
+        self.faults.iter().map(|(kind, _)| *kind)
+    }
+
+    pub(super) fn choose_fault(&self, rng: &mut Rng) -> Fault {
+        rng.weighted(&self.faults)
+    }
+
+    /// The world before any broker has started.
+    pub(super) fn world(&self) -> World {
+        let mut world = World::new(self.seed, self.brokers);
+        world.memory = self.durability != Durability::Synced;
+        world.power_cuts = self.durability != Durability::MemoryWithoutPowerCuts;
+        world.switches_durability = self.durability == Durability::Changing;
+        world.follower_fetching = self.follower_fetching;
+        world.indexes_often = self.indexes_often;
+        world.traced = self.is_hashed;
+        if self.rolls_by_age {
+            world.settings.push(("segment.ms", "1000"));
+        }
+        world
+    }
+}
