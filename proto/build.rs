@@ -49,6 +49,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "Message.cleaning",
         "Message.clean_range",
         "Message.transaction",
+        "Message.repair",
         "Beat.cleaning",
     ];
     let rare = rare.map(|field| format!(".caudal.peer.v1.{field}"));

@@ -254,6 +254,7 @@ fn field(what: &MetaField) -> String {
         MetaField::Guarded { written_ends } => format!("guarded, written ends {written_ends}"),
         MetaField::Head(head) => format!("head={}", head.link.object.number),
         MetaField::Marked(term) => format!("marked={term}"),
+        MetaField::DoubtfulTail(is_doubtful) => format!("doubtful-tail={is_doubtful}"),
         MetaField::Removed => "removed".to_owned(),
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::Fs;
-use crate::producers::ProducerFold;
+use crate::producers::{ProducerFold, ProducerFrame};
 use crate::segment::Sealed;
 
 /// Where to find the producers before a log's new beginning.
@@ -18,6 +18,11 @@ pub struct EarlierProducers {
 }
 
 impl EarlierProducers {
+    /// Those before another replica's log start, in log order.
+    pub fn adopted(batches: &[ProducerFrame]) -> EarlierProducers {
+        EarlierProducers { last_removed: None, remembered: ProducerFold::of(batches) }
+    }
+
     /// Blocks while it reads from the directory of the log's generation.
     pub(crate) fn read(&self, fs: &dyn Fs, directory: &Path) -> ProducerFold {
         let Some(sealed) = &self.last_removed else { return self.remembered.clone() };

@@ -407,8 +407,7 @@ pub(super) fn of_producers(
     producers: &[ProducerFrame],
 ) -> (PathBuf, Vec<u8>) {
     let header = SegmentHeader { partition, generation: start.generation, sequence: 0 };
-    let mut fold = ProducerFold::default();
-    producers.iter().for_each(|batch| fold.push(*batch));
+    let fold = ProducerFold::of(producers);
     let mut record = record(&header, &Contents::empty(Tip::before(start), fold));
     if let Some(head) = start.head {
         (record.head, record.log_start) = (head.encode(), start.log_start.0);

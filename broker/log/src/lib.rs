@@ -78,7 +78,7 @@ pub use reader::{
     UncachedBlock, UncommittedTail, Visibility,
 };
 pub use recovery::{OpenError, Recovered};
-pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
+pub use repair::{Built, Loan, Progress, Rebuild, Stretch};
 pub use round::{Committed, Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};
 pub use scrub::{Pace, Scrubbed};
 pub use segment::{SegmentFacts, SegmentHeader};

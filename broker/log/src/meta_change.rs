@@ -109,6 +109,9 @@ pub struct PartitionMeta {
     /// The encoded [`Head`] of a tiered log; otherwise empty.
     #[prost(bytes = "bytes", tag = "22")]
     pub head: bytes::Bytes,
+    /// The log was damaged at a start, and may have lost acknowledged entries after its durable mark. Release 0.6.0 ignores this.
+    #[prost(bool, tag = "23")]
+    pub doubtful_tail: bool,
 }
 
 impl PartitionMeta {
@@ -140,6 +143,14 @@ impl PartitionMeta {
             let all = [&it.voters, &it.learners, &it.voters_outgoing];
             !it.voters.is_empty() && all.into_iter().flatten().all(|voter| *voter == self.replica_id)
         })
+    }
+
+    /// Whether damage takes the replica out of its Raft group until the repair. A sole voter has nobody to wait for, and a state
+    /// machine derives nothing from entries before its snapshot.
+    pub fn can_be_quarantined(&self, partition: PartitionId) -> bool {
+        let Some(voters) = &self.voters else { return false };
+        let mut all = voters.voters.iter().chain(&voters.voters_outgoing);
+        !partition.topic.holds_state() && all.any(|voter| *voter != self.replica_id)
     }
 
     /// Records where the partition's log begins.
@@ -280,6 +291,8 @@ pub enum MetaField {
     },
     /// See [`PartitionMeta::marked_term`]; durable.
     Marked(Term),
+    /// See [`PartitionMeta::doubtful_tail`]; durable before the log is repaired.
+    DoubtfulTail(bool),
     /// The partition is deleted; durable before its folder is removed.
     Removed,
 }
@@ -301,6 +314,7 @@ impl MetaField {
             | MetaField::Inherited(_)
             | MetaField::Guarded { .. }
             | MetaField::Marked(_)
+            | MetaField::DoubtfulTail(_)
             | MetaField::Removed => true,
         }
     }

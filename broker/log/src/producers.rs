@@ -114,6 +114,13 @@ pub(super) struct ProducerFold {
 }
 
 impl ProducerFold {
+    /// `batches` are in log order.
+    pub(super) fn of(batches: &[ProducerFrame]) -> ProducerFold {
+        let mut fold = ProducerFold::default();
+        batches.iter().for_each(|batch| fold.push(*batch));
+        fold
+    }
+
     /// Adds the next batch of the log.
     pub(super) fn push(&mut self, batch: ProducerFrame) {
         let batches = Arc::make_mut(self.producers.entry(batch.producer_id).or_default());
@@ -182,31 +189,14 @@ impl ProducerFold {
         }
     }
 
-    /// Forgets the producers whose open transactions have ended later in the log.
-    pub(super) fn forget_ended(&mut self, has_ended: impl Fn(i64) -> bool) {
-        self.producers
-            .retain(|id, batches| batches.back().is_none_or(|last| last.open.is_none() || !has_ended(*id)));
-    }
-
-    /// Adds the batches of a repaired segment that are later than those known here, and returns them.
-    pub(super) fn add_repaired(
-        &mut self,
-        repaired: &ProducerFold,
-        was_hidden: impl Fn(Index) -> bool,
-    ) -> Vec<ProducerFrame> {
-        let mut batches = repaired.batches();
-        batches.retain(|batch| match self.last_index(batch.producer_id) {
-            Some(last) => last < batch.index,
-            // A producer whose last batch was readable has expired, and may have written again before that.
-            None => repaired.last_index(batch.producer_id).is_some_and(&was_hidden),
-        });
-        batches.iter().for_each(|batch| self.push(*batch));
-        batches
-    }
-
-    /// The index of a producer's last batch.
-    fn last_index(&self, id: i64) -> Option<Index> {
-        Some(self.producers.get(&id)?.back()?.index)
+    /// The last batches of each producer that it may still retry, in log order.
+    pub(super) fn retriable_batches(&self) -> Vec<ProducerFrame> {
+        let mut retriable: Vec<ProducerFrame> = Vec::new();
+        for batches in self.producers.values() {
+            retriable.extend(batches.iter().rev().take(PRODUCER_BATCHES_REMEMBERED));
+        }
+        retriable.sort_unstable_by_key(|batch| batch.index);
+        retriable
     }
 
     /// A copy without the batches after an index. It may lack older batches that were already forgotten.

@@ -337,13 +337,17 @@ impl Reader {
         (in_segment || is_missing()) && self.lost_at(offset).is_none()
     }
 
-    /// The damaged range, from an offset on, that no responding replica has. Any other damage is being repaired.
+    /// The damaged range, from an offset on, that no replica has. Any other damage is being repaired.
     pub fn lost_at(&self, offset: Offset) -> Option<OffsetRange> {
         let in_segment = self.shared.damaged_entries().lost_at(offset);
         let clean = self.shared.clean.state();
         // Another replica's clean files may still have what no segment has.
-        let lost = clean.lost.at(offset).or(in_segment.filter(|_| !clean.is_compacted));
-        lost.map(|range| OffsetRange { first: offset, ..range })
+        let lost = clean.lost.at(offset).or(in_segment.filter(|_| !clean.is_compacted))?;
+        let last = match clean.unconfirmed.from(offset) {
+            Some(unconfirmed) => lost.last.min(Offset(unconfirmed.first.0 - 1)),
+            None => lost.last,
+        };
+        (offset <= last).then_some(OffsetRange { first: offset, last })
     }
 
     /// The total size of the log's frames and clean files.

@@ -68,6 +68,8 @@ pub struct Recovered {
     pub lost_end: bool,
     /// The log seems to end there only because the disk cannot read what follows.
     pub unread_end: bool,
+    /// Whether a bad sector may have cut entries off the end, after the durable mark. An interrupted write looks the same.
+    pub may_be_cut_short: bool,
     /// Files of newer segments whose entries do not follow the log's last one.
     unfit: Vec<PathBuf>,
     /// Whether everything came from the disk itself. If the file system cannot do that, the cache may hide a failed write-back
@@ -210,6 +212,7 @@ impl Log {
             match entry_ends::entry_ends(&recovered, meta) {
                 Ok(entry_ends) => {
                     recovered.entry_ends = entry_ends;
+                    recovered.clear_torn_tail(meta)?;
                     return Ok(recovered);
                 }
                 Err(ReadError::DamagedEntry { index }) if distrusted.insert(recovered.segment_of(index)) => {}
@@ -242,7 +245,7 @@ fn read(
             continue;
         }
         let active = fold.active(&survey.segments[survey.active], !survey.unfit.is_empty())?;
-        if !(fold.lost_end && survey.take_next(&**fs, &active.contents.tip)?) {
+        if !(fold.lost_end && survey.take_next(&**fs, &active.contents.tip, Index(meta.durable_index))?) {
             break (fold, active);
         }
     };
@@ -251,6 +254,8 @@ fn read(
     }
     let (entries, commands) = others(&**fs, &mut fold, &survey, &active, partition, meta)?;
     let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(&**fs, next, from))?;
+    // The first frame of a prepared segment would begin at a sector boundary too.
+    fold.may_be_cut_short |= next.is_ready();
     let clean = Arc::new(CleanStore::open(
         fs.clone(),
         paths::partition_home(root, partition),
@@ -267,6 +272,22 @@ fn read(
 }
 
 impl Recovered {
+    /// Whether the replica must not take part in Raft until the holes are repaired.
+    pub fn needs_quarantine(&self, meta: &PartitionMeta) -> bool {
+        !self.holes.is_empty() && meta.can_be_quarantined(self.log.partition)
+    }
+
+    /// A damaged log keeps its tail: until the meta log has recorded the doubt, nothing else shows that entries may be missing.
+    fn clear_torn_tail(&mut self, meta: &PartitionMeta) -> Result<(), OpenError> {
+        if self.lost_end || self.needs_quarantine(meta) || !self.log.active.has_rest() {
+            return Ok(());
+        }
+        let active = &mut self.log.active;
+        active.clear_rest().and_then(|()| active.file.sync()).map_err(OpenError::io(&active.path))?;
+        active.synced(active.writes());
+        Ok(())
+    }
+
     /// Accepts that the log ends here: sets aside newer files that do not belong to it. Call this only after the decision that
     /// the log continues without the lost entries.
     ///
@@ -323,9 +344,7 @@ fn assemble(
     let Parts { fs, dir, partition, meta, config, next, unfit, clean } = parts;
     let start = meta.start();
     let holes = [&fold.holes[..], &active.contents.holes].concat();
-    let mut damage = Damage::default();
-    holes.iter().filter_map(Hole::offsets).for_each(|range| damage.mark(range));
-    damage.forget_before(start.log_start);
+    let damage = damaged_offsets(&holes, start.log_start);
     let ranges = damage.ranges().to_vec();
     let mut terms = [&fold.terms[..], &active.contents.terms].concat();
     let tip = active.contents.tip;
@@ -364,6 +383,8 @@ fn assemble(
         uses_journal: false,
         journaled: Default::default(),
         lost_end: fold.lost_end,
+        opened_with_holes: !holes.is_empty(),
+        is_quarantined: false,
         future_dated: Default::default(),
     };
     if tip.index >= start.first_index && terms.first().is_none_or(|&(first, _)| first > start.first_index) {
@@ -385,10 +406,18 @@ fn assemble(
         holes,
         lost_end: fold.lost_end,
         unread_end: fold.unread_end,
+        may_be_cut_short: fold.may_be_cut_short,
         unfit,
         verified: fold.verified,
         put_right: fold.put_right,
     }
+}
+
+fn damaged_offsets(holes: &[Hole], log_start: Offset) -> Damage {
+    let mut damage = Damage::default();
+    holes.iter().filter_map(Hole::offsets).for_each(|range| damage.mark(range));
+    damage.forget_before(log_start);
+    damage
 }
 
 /// The segment after the newest one. If its first frame was torn or truncated, remains of others may follow.

@@ -12,6 +12,7 @@ use super::contents::Contents;
 use super::frame::MAGIC;
 use super::mend::{Payload, mend, mend_payload};
 use super::pages::Pages;
+use super::segment::SEGMENT_HEADER_BYTES;
 use super::{FRAME_HEADER_BYTES, FrameError, FrameHeader, MARK_UNKNOWN, Tip};
 
 /// How the readable frames of a segment end.
@@ -44,6 +45,25 @@ pub(super) fn scan(
     durable: Index,
     stop: Option<Index>,
 ) -> Result<ScanEnd, ScanError> {
+    scan_with(Resume::LastRun, pages, contents, durable, stop)
+}
+
+/// Where a scan continues after a damaged header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Resume {
+    /// With frames that certainly belong to the log. It skips those between two damaged headers.
+    LastRun,
+    /// With the next bytes that look like a frame. They may be a record's content, so the caller must verify their chain value.
+    NextFrame,
+}
+
+pub(super) fn scan_with(
+    resume: Resume,
+    pages: &mut Pages,
+    contents: &mut Contents,
+    durable: Index,
+    stop: Option<Index>,
+) -> Result<ScanEnd, ScanError> {
     loop {
         let next = contents.tip.index.next();
         if stop.is_some_and(|stop| next >= stop) {
@@ -69,7 +89,7 @@ pub(super) fn scan(
             FrameCheck::Nothing if next > durable => {
                 return Ok(torn(pages, position, FRAME_HEADER_BYTES as u64));
             }
-            FrameCheck::Nothing => match resync(pages, &contents.tip, position)? {
+            FrameCheck::Nothing => match resync(resume, pages, &contents.tip, position, durable)? {
                 Some((next, position)) => contents.skip_to(&next, position),
                 None => return Ok(ScanEnd::Lost),
             },
@@ -137,7 +157,16 @@ fn torn(pages: &Pages, position: u64, length: u64) -> ScanEnd {
 /// A payload may contain bytes that look like frames, made by the client that sent it. But such frames cannot lead to the end
 /// of the log, because the client did not know the checksums of the frames around them. So of all runs of frames that validate
 /// among themselves, the one that ends last is the right one.
-pub(super) fn resync(pages: &mut Pages, tip: &Tip, from: u64) -> io::Result<Option<(FrameHeader, u64)>> {
+///
+/// The missing frames must fit into the skipped bytes. At the beginning of a segment they may also have been in the one before
+/// it, if they are `durable`.
+pub(super) fn resync(
+    resume: Resume,
+    pages: &mut Pages,
+    tip: &Tip,
+    from: u64,
+    durable: Index,
+) -> io::Result<Option<(FrameHeader, u64)>> {
     let mut best: Option<(FrameHeader, u64, u64)> = None;
     let mut visited: Vec<u64> = Vec::new();
     let mut at = from + 1;
@@ -148,13 +177,19 @@ pub(super) fn resync(pages: &mut Pages, tip: &Tip, from: u64) -> io::Result<Opti
         }
         let Ok(header) = FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?) else { continue };
         let missing = header.index.0.wrapping_sub(tip.index.0).wrapping_sub(1);
-        let fits = missing >= 1 && missing <= (position - from).div_ceil(FRAME_HEADER_BYTES as u64);
+        let may_be_earlier =
+            from == SEGMENT_HEADER_BYTES && durable.0 < MARK_UNKNOWN && header.index <= durable.next();
+        let fits = missing >= 1
+            && (may_be_earlier || missing <= (position - from).div_ceil(FRAME_HEADER_BYTES as u64));
         if !fits
             || !tip.admits(&header)
             || position + header.frame_bytes() > pages.length()
             || !header.check_payload(payload(pages, position, &header)?)
         {
             continue;
+        }
+        if resume == Resume::NextFrame {
+            return Ok(Some((header, position)));
         }
         let run = run_of(pages, &header, position)?;
         let end = run.last().copied().unwrap_or(position);

@@ -19,8 +19,6 @@ pub struct TierProgress {
     pub stable_bytes: u64,
     /// The local files, the oldest first.
     pub files: Vec<SegmentFacts>,
-    /// Whether they have damaged records that no responding replica has on its disk.
-    pub has_lost_records: bool,
     pub evidence: RemoteEvidence,
 }
 
@@ -105,14 +103,12 @@ impl Log {
         let reader = self.reader();
         let stable_bytes =
             reader.bytes_from(reader.first_pending()).saturating_sub(reader.bytes_from(stable));
-        let (_, lost) = reader.damaged_and_lost();
         TierProgress {
             head: self.start.head,
             local_start: reader.local_start(),
             stable,
             stable_bytes,
             files: self.retained(),
-            has_lost_records: !lost.is_empty(),
             evidence: std::mem::take(&mut self.shared.evidence.lock()),
         }
     }
@@ -168,12 +164,18 @@ impl Reader {
         self.shared().evidence.lock().is_verified = true;
     }
 
-    /// Redirects a read whose segment was deleted meanwhile, or whose uploaded records are damaged on every replica.
+    /// Redirects a read whose segment was deleted meanwhile, or whose uploaded records are damaged on every responding replica.
     pub(crate) fn or_remote(&self, from: Offset, error: ReadError) -> ReadError {
         let Some(head) = self.head() else { return error };
         let is_remote = match &error {
             ReadError::Io(_) | ReadError::Remote { .. } => from < self.local_start(),
-            ReadError::Damaged { first, .. } => *first < head.link.end && self.lost_at(*first).is_some(),
+            ReadError::Damaged { first, .. } => {
+                let is_unavailable = self.shared().damaged_entries().unavailable().at(*first).is_some();
+                *first < head.link.end
+                    && (is_unavailable
+                        || self.is_missing_on_responders(*first)
+                        || self.lost_at(*first).is_some())
+            }
             _ => false,
         };
         if is_remote { ReadError::Remote { offset: from } } else { error }

@@ -94,6 +94,9 @@ pub struct Log {
     pub(super) uses_journal: bool,
     pub(super) journaled: Journaled,
     pub(super) lost_end: bool,
+    /// Its terms, producers and transactions were derived without the entries in the holes.
+    pub(super) opened_with_holes: bool,
+    pub(super) is_quarantined: bool,
     pub(super) future_dated: FutureDated,
 }
 
@@ -137,8 +140,11 @@ impl Log {
         if self.lost_end {
             return Err(self.broken("the end of this log is lost, so it accepts no entries"));
         }
+        if self.is_quarantined {
+            return Err(self.broken("this log is quarantined, so it accepts no entries"));
+        }
         if first.index <= self.appended.index {
-            self.truncate(first.index)?;
+            self.truncate(first.index, false)?;
         }
         for entry in entries {
             self.check(entry)?;
@@ -343,7 +349,7 @@ impl Log {
     }
 
     /// The term of an entry in the log, or of the entry before the first one.
-    pub(super) fn term_of(&self, index: Index) -> Term {
+    pub fn term_of(&self, index: Index) -> Term {
         let at = self.terms.partition_point(|&(first, _)| first <= index);
         at.checked_sub(1).map_or(self.start.prev_term, |at| self.terms[at].1)
     }

@@ -127,6 +127,7 @@ mod tests {
             current: true,
             replicas: [].into(),
             closed: None,
+            quarantined: false,
         };
         let check = |state: &PartitionState, behind: Option<u64>| {
             let status = behind.map(|one| PartitionStatus { behind: vec![one], ..Default::default() });

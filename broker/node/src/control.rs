@@ -14,7 +14,7 @@ use caudal_broker_state::{
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
 use super::levels::check_own_release;
-use super::partition::{Elsewhere, Partition};
+use super::partition::{Partition, RepairPeers};
 use super::placement::ReplicaPlacement;
 use super::replicated::{Replicated, State};
 use super::reply::Reply;
@@ -347,10 +347,8 @@ impl Node {
         Some((partition.replica()?.voters().clone(), partition.voters_index()?))
     }
 
-    /// Whether another replica may have entries that are damaged here. The range includes both ends.
-    pub fn elsewhere(&self, id: PartitionId, run: (Index, Index)) -> Elsewhere {
-        let partition = self.partitions.get(&id);
-        partition.map_or(Elsewhere::Perhaps, |partition| partition.elsewhere(run, &self.shard.down))
+    pub fn repair_peers(&self, id: PartitionId) -> RepairPeers {
+        self.partitions.get(&id).map(|partition| partition.repair_peers(&self.shard)).unwrap_or_default()
     }
 
     /// Whether the replica here leads, but is not ready, and has followers that need entries which it cannot read.
@@ -358,13 +356,6 @@ impl Node {
         let Some(replica) = self.partitions.get(&id).and_then(Partition::replica) else { return false };
         !replica.is_ready_leader()
             && replica.followers().iter().any(|follower| replica.is_blocked(follower.replica))
-    }
-
-    /// Sets whether a pending repair may reveal batches of producers that the replica here does not know.
-    pub fn set_awaits_hidden_batches(&mut self, id: PartitionId, awaits: bool) {
-        if let Some(partition) = self.partitions.get_mut(&id) {
-            partition.set_awaits_hidden_batches(awaits);
-        }
     }
 
     /// The catalog as a snapshot; empty on other shards.

@@ -222,8 +222,6 @@ pub enum LogEvent {
         prev: Option<u32>,
         entries: Vec<Entry>,
     },
-    /// A repair has found these batches and markers of transactions that seemed open.
-    ProducersRepaired(Vec<ProducerFrame>),
     /// Its segments, the oldest first, for retention.
     Segments(Vec<SegmentFacts>),
     /// The state of its clean files, for compaction.
@@ -251,24 +249,17 @@ pub enum LogEvent {
     Began(LogStart),
     /// Whether the disk has room for records: sent when it has none, and when it has some again.
     Room(bool),
-    /// Committed entries are damaged on the disk: another replica may have them.
-    Damaged {
-        first: Index,
-        last: Index,
-        /// Replicas that do not have them.
-        without: Vec<ReplicaId>,
+    /// A request for damaged entries, or a response to one, must be sent to another replica.
+    RepairMessage {
+        to: ReplicaId,
+        message: Box<peer::Message>,
     },
-    /// Damaged entries are repaired. These terms begin among them, each at its index.
-    Repaired(Vec<(Index, Term)>),
+    /// It must be opened again: before a quarantine, or after a repair.
+    Reopen,
+    /// Whether a quarantined log cannot be repaired, while the other replicas can do without it.
+    Irreparable(bool),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
     Compare,
-    /// Entries that were read for another replica that lost them; empty if they cannot be read.
-    RepairRead {
-        to: ReplicaId,
-        /// The first requested entry.
-        first: Index,
-        entries: Vec<Entry>,
-    },
 }
 
 /// Disk space. It is reserved before an entry is proposed, so that a full disk causes a refusal, and entries that Raft has
@@ -309,6 +300,10 @@ pub struct ReplicaStart {
     pub lost_end: bool,
     /// How many are missing, at least.
     pub missing_entries: u64,
+    /// The log is damaged, and the other fields may be wrong: the replica must not take part in Raft.
+    pub quarantined: bool,
+    /// See [`caudal_broker_log::PartitionMeta::doubtful_tail`].
+    pub doubtful_tail: bool,
     /// The offset after the last entry.
     pub next_offset: Offset,
     /// The state of its clean files, if it has or lacks any.
@@ -387,14 +382,10 @@ pub enum Output {
         /// Whether only replicas that do not vote need them: then reads that producers wait for come first.
         can_wait: bool,
     },
-    /// Read entries that another replica has lost. The answer is `RepairRead`.
-    ReadForRepair { partition: PartitionId, to: ReplicaId, first: Index, last: Index },
-    /// Entries from another replica that replace damaged ones.
-    RepairEntries { partition: PartitionId, entries: Vec<Entry> },
-    /// Which replica was asked for damaged entries; `None` if no other one answers.
-    RepairAsked(PartitionId, Option<ReplicaId>),
-    /// A replica does not have the requested entries.
-    RepairMissing(PartitionId, ReplicaId),
+    /// Another replica's request for damaged entries, or its response to one.
+    RepairMessage(PartitionId, Box<peer::Message>),
+    /// Store that the tail of the log is no longer doubtful.
+    TailConfirmed(PartitionId),
     /// Store the commit index with the next sync.
     Commit { partition: PartitionId, index: Index },
     /// Store the Raft configuration, with the index at which it was applied.

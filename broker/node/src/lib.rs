@@ -71,9 +71,8 @@ pub use event::{
     Ticket,
 };
 pub use identity::{Founder, Identity};
-pub use partition::Elsewhere;
 use partition::Partition;
-pub use partition::{producers_of, start_of, voters_of};
+pub use partition::{RepairPeers, producer_to_peer, producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
 pub use reply::{Published, Receipt, Reply, Voter};
 pub use shard_memory::ShardMemory;
@@ -266,9 +265,6 @@ impl Node {
                     control.catalog.snapshot_done(*index, *done);
                 }
             }
-            LogEvent::Damaged { .. } if !self.partitions.contains_key(&id) => {
-                self.shard.outputs.push_back(Output::RepairAsked(id, None));
-            }
             _ => {}
         }
         self.guarded(now, id, |node| {
@@ -398,6 +394,9 @@ impl Node {
         let Ok((partition, shard)) = self.find(id) else { return };
         if let Err(why) = partition.opened(&replica_start, incarnation) {
             return partition.close(&why, shard);
+        }
+        if replica_start.quarantined {
+            return partition.quarantine(&replica_start, shard);
         }
         let draw =
             crc32fast::hash(&[&id.to_bytes()[..], &seed.to_le_bytes(), &incarnation.to_le_bytes()].concat());

@@ -66,10 +66,10 @@ use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
 pub(super) use self::messages::new_message;
 use self::rejected_batches::RejectedBatches;
-pub use self::repairs::Elsewhere;
+pub use self::repairs::RepairPeers;
 use self::rest::RestOffer;
 use self::small_batches::SmallBatches;
-pub use self::snapshot::{producers_of, start_of, voters_of};
+pub use self::snapshot::{producer_to_peer, producers_of, start_of, voters_of};
 use self::uncommitted::Uncommitted;
 use self::voter_changes::VoterChanges;
 use self::waiters::Waiters;
@@ -109,6 +109,8 @@ enum ReplicaState {
     /// Its log is being opened.
     Opening,
     OpenReplica(Box<OpenReplica>),
+    /// It does not take part until its log has been repaired.
+    Quarantined(Box<ReplicaReport>),
     /// It does not take part.
     Closed {
         why: Arc<str>,
@@ -119,8 +121,6 @@ enum ReplicaState {
 struct OpenReplica {
     replica: Replica,
     producers: Producers,
-    /// Whether `producers` may lack damaged batches until their repair. It could not recognize their retries.
-    awaits_hidden_batches: bool,
     waiters: Waiters,
     participation: transactions::Participation,
     uncommitted: Uncommitted,
@@ -205,14 +205,14 @@ impl Partition {
     fn live(&self) -> Option<&OpenReplica> {
         match &self.state {
             ReplicaState::OpenReplica(live) => Some(live),
-            ReplicaState::Opening | ReplicaState::Closed { .. } => None,
+            ReplicaState::Opening | ReplicaState::Quarantined(_) | ReplicaState::Closed { .. } => None,
         }
     }
 
     fn live_mut(&mut self) -> Option<&mut OpenReplica> {
         match &mut self.state {
             ReplicaState::OpenReplica(live) => Some(live),
-            ReplicaState::Opening | ReplicaState::Closed { .. } => None,
+            ReplicaState::Opening | ReplicaState::Quarantined(_) | ReplicaState::Closed { .. } => None,
         }
     }
 
@@ -258,7 +258,9 @@ impl Partition {
         seed: u64,
         shard: &ShardState,
     ) -> Result<(), String> {
+        let doubtful_tail = replica_start.doubtful_tail;
         let mut live = OpenReplica::new(replica_start, seed, shard)?;
+        live.replica.set_doubtful_tail(doubtful_tail);
         live.replica.set_candidacy(shard.demotion.candidacy());
         live.replica.campaign_if_alone()?;
         self.idle_timer = IdleTimer::new(shard.ticks);
@@ -324,7 +326,6 @@ impl OpenReplica {
             (replica_start.group.start, replica_start.group.commit, replica_start.group.last_index);
         Ok(OpenReplica {
             producers: producers_at(replica_start.producers, commit, last),
-            awaits_hidden_batches: false,
             replica: Replica::new(raft_start(replica_start.group), seed)?.with_recent_budget(&shard.recent),
             waiters: Waiters::default(),
             participation: transactions::Participation::default(),

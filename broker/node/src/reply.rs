@@ -92,4 +92,6 @@ pub struct Published {
     pub replicas: Arc<[NodeId]>,
     /// Why the partition accepts no writes; `None` if it does.
     pub closed: Option<Arc<str>>,
+    /// The replica is damaged, and hears no leader until it has been repaired.
+    pub quarantined: bool,
 }

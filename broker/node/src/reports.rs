@@ -66,7 +66,10 @@ impl PartitionReports {
         );
         // Replicas that reported no leader have one now, or will report again.
         let all = (id, ReplicaId(0))..=(id, ReplicaId(u64::MAX));
-        let whole = self.replicas.range(all).filter(|(_, (_, report))| report.condition == Condition::Whole);
+        let whole = self
+            .replicas
+            .range(all)
+            .filter(|(_, (_, report))| matches!(report.condition, Condition::Whole | Condition::Damaged));
         for key in whole.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.replicas.remove(&key);
         }
@@ -212,7 +215,7 @@ fn is_placed(catalog: &Catalog, id: PartitionId, seat: (NodeId, ReplicaId)) -> b
 
 fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaReport {
     let condition = match report.condition {
-        Condition::Whole => peer::Condition::Whole,
+        Condition::Whole | Condition::Damaged => peer::Condition::Whole,
         Condition::LostEnd => peer::Condition::LostEnd,
         Condition::LostLog => peer::Condition::LostLog,
         Condition::Closed => peer::Condition::Closed,
@@ -222,6 +225,7 @@ fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaRepor
         partition: id.partition,
         replica: report.replica.0,
         condition: condition.into(),
+        damaged: report.condition == Condition::Damaged,
         term: report.term.0,
         last_index: report.last_index.0,
         last_term: report.last_term.0,
@@ -237,6 +241,7 @@ fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaRepor
 fn report_from_peer(report: peer::ReplicaReport) -> Option<(PartitionId, ReplicaReport)> {
     let id = PartitionId::of_fields(&report.topic_id, report.partition)?;
     let condition = match report.condition() {
+        peer::Condition::Whole if report.damaged => Condition::Damaged,
         peer::Condition::Whole => Condition::Whole,
         peer::Condition::LostEnd => Condition::LostEnd,
         peer::Condition::LostLog => Condition::LostLog,

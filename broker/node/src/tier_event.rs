@@ -70,8 +70,6 @@ pub struct TierJob {
     pub head: Option<Head>,
     /// The committed log start.
     pub log_start: Offset,
-    /// Whether no replica is down, so that damage which none of them can repair is permanent.
-    pub accepts_loss: bool,
     /// Whether an upload must look for later objects first: it is this leader's first, or the last one has failed.
     pub lists_first: bool,
     pub work: TierWork,

@@ -37,12 +37,12 @@ impl Views {
         (leader.filter(|node| !has_stepped_down(node)), Term(status.term))
     }
 
-    /// A closed replica hears no leader. Neither does a candidate whose disk has stalled: it ignores the leader of the previous
+    /// A closed or quarantined replica hears no leader. Neither does a candidate whose disk has stalled: it ignores the leader of the previous
     /// term, but cannot request votes until its new term is synced. The other replicas then continue under that leader.
     fn can_know_leader(&self, view: &PartitionView, state: &PartitionState) -> bool {
         let is_stuck =
             state.leader.is_none() && view.is_replicated() && self.demotion.is_disk_stalled(view.shard);
-        state.closed.is_none() && !is_stuck
+        state.closed.is_none() && !state.quarantined && !is_stuck
     }
 
     /// The leader to show to operators: none if its broker is down, or if too few voters are up for it to lead. Requests are

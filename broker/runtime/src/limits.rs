@@ -325,6 +325,9 @@ pub const REMOVAL_RETRY_MS: u64 = 60_000;
 /// Ticks without an answer after which another replica is asked for damaged entries.
 pub const REPAIR_ANSWER_TICKS: u64 = 30;
 
+/// Ticks for which a repair keeps asking silent replicas, before other segments get their turn.
+pub const REPAIR_SILENCE_TICKS: u64 = 300;
+
 /// Ticks after which a repair is tried again that a file prevented, or that new replicas wait for.
 pub const REPAIR_RETRY_TICKS: u64 = 100;
 

@@ -27,6 +27,8 @@ pub struct PartitionState {
     pub replicas: Arc<[NodeId]>,
     /// Why the partition accepts no writes; `None` if it does.
     pub closed: Option<Arc<str>>,
+    /// The replica is damaged, and hears no leader until it has been repaired.
+    pub quarantined: bool,
 }
 
 /// The published state of one partition. Only its shard writes it.
@@ -74,6 +76,7 @@ impl PartitionView {
             current: false,
             replicas: Arc::from([]),
             closed: None,
+            quarantined: false,
         };
         PartitionView {
             id,
@@ -187,6 +190,7 @@ impl PartitionView {
             current: view.current,
             replicas: view.replicas,
             closed: view.closed,
+            quarantined: view.quarantined,
         };
         // Offsets are stored first: a reader that sees `ready` then sees the offsets that belong to it.
         self.log_start.store(view.log_start.0, Ordering::SeqCst);

@@ -141,14 +141,10 @@ pub struct Shard {
     root: PathBuf,
     logs: Records,
     deleted: BTreeMap<PartitionId, ReplicaId>,
-    /// Logs that are being repaired.
-    repairs: BTreeMap<PartitionId, repairs::Repair>,
-    next_repair: u64,
+    repairs: repairs::Repairs,
     compacted: cleaning::CompactedLogs,
     tiered: tiering::TieredLogs,
     indexing: indexing::Indexing,
-    /// The last reported description of each log's damage.
-    damage_told: BTreeMap<PartitionId, String>,
     /// Snapshots that are being written.
     snapshots: BTreeMap<PartitionId, Snapshotting>,
     /// What the next round has to do besides the logs' own writes.
@@ -238,6 +234,8 @@ enum Owner {
     Snapshot(PartitionId),
     Restart(PartitionId),
     Install(PartitionId, u64),
+    /// The removal of the file that a repair has left.
+    Unfinished(PartitionId),
     Nobody,
 }
 
@@ -256,11 +254,9 @@ impl Shard {
             root: options.root,
             logs,
             deleted: options.deleted,
-            repairs: BTreeMap::new(),
-            next_repair: 0,
+            repairs: repairs::Repairs::default(),
             compacted: cleaning::CompactedLogs::default(),
             tiered: tiering::TieredLogs::default(),
-            damage_told: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             gathering: Round::default(),
             owners: Vec::new(),
@@ -298,7 +294,8 @@ impl Shard {
     }
 
     fn restore_file(&mut self, partition: PartitionId) {
-        if let Some(open) = self.logs.get_mut(&partition) {
+        // The repair of a quarantined log replaces its active segment.
+        if let Some(open) = self.logs.get_mut(&partition).filter(|open| !open.log.is_quarantined()) {
             open.log.restore_if_missing();
             self.touched.insert(partition);
         }

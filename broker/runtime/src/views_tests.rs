@@ -31,6 +31,7 @@ fn published(high_watermark: i64) -> Published {
         log_start: Offset(0),
         replicas: Arc::from([NodeId(1)]),
         closed: None,
+        quarantined: false,
     }
 }
 

@@ -242,15 +242,6 @@ impl Producers {
         }
     }
 
-    /// Adds a committed batch that damage had hidden, if nothing later of its producer is known.
-    pub fn fold_repaired(&mut self, frame: ProducerFrame) {
-        if self.known.get(&frame.producer_id).is_none_or(|known| known.last().index < frame.index) {
-            let folded = std::mem::replace(&mut self.folded, frame.index.prev());
-            self.fold(frame);
-            self.folded = self.folded.max(folded);
-        }
-    }
-
     fn note_last(&mut self, frame: &ProducerFrame) {
         match frame.open {
             Some(open) => drop(self.open.insert((open.first_offset, frame.producer_id))),

@@ -23,6 +23,8 @@ pub struct SuccessorReplica {
 pub enum Condition {
     /// It has everything that it ever had.
     Whole,
+    /// It cannot vote until it has been repaired, or has heard from all other replicas.
+    Damaged,
     /// Its log ends before the last durable entry.
     LostEnd,
     /// Its log is gone.
@@ -36,6 +38,7 @@ impl Condition {
     pub fn word(self) -> &'static str {
         match self {
             Condition::Whole => "whole",
+            Condition::Damaged => "damaged",
             Condition::LostEnd => "lost-end",
             Condition::LostLog => "lost-log",
             Condition::Closed => "closed",
@@ -44,7 +47,7 @@ impl Condition {
 
     /// Whether its log can be read and continued.
     fn is_readable(self) -> bool {
-        matches!(self, Condition::Whole | Condition::LostEnd)
+        matches!(self, Condition::Whole | Condition::Damaged | Condition::LostEnd)
     }
 
     /// Whether it lost synced entries and should be replaced.

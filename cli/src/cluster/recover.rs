@@ -156,6 +156,9 @@ fn remains(remains: &ReplicaRemains, missing: &Missing) -> String {
             "ends before offset {end}; missing from its disk: {}",
             counted(remains.missing_entries, "entry")
         ),
+        ("damaged", Some(end)) => {
+            format!("damaged, up to offset {end}; it cannot vote without the other replicas")
+        }
         ("lost-log", _) => "its log is missing".to_owned(),
         ("closed", _) => {
             "the replica cannot start (see the broker's log); recovery sets its files aside".to_owned()

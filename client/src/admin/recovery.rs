@@ -35,7 +35,7 @@ pub struct ReplicaRemains {
     pub node_id: i32,
     /// Its id.
     pub replica_id: u64,
-    /// `whole`, `lost-end`, `lost-log`, `closed`, or `silent` if its broker does not respond.
+    /// `whole`, `damaged`, `lost-end`, `lost-log`, `closed`, or `silent` if its broker does not respond.
     pub condition: String,
     /// The offset after its last record, if it is known.
     pub next_offset: Option<i64>,

@@ -1,11 +1,14 @@
 //! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
+mod doubt;
+mod repairs;
+mod scene;
+
 use std::ops::Range;
 use std::path::Path;
 
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
 use caudal_broker::log::{Fs, MetaLog, OpenMode, paths};
-use caudal_broker::refusal::Refusal;
 
 use super::*;
 use crate::network::Letter;
@@ -143,16 +146,13 @@ impl World {
         panic!("host {at} is not elected");
     }
 
-    /// Starts these hosts, of which only the first can win an election. It cannot commit, and must not call another election.
-    fn elect_blocked_leader(&mut self, partition: PartitionId, hosts: &[usize]) {
+    /// Starts these hosts, which are no majority without the first. That one cannot be repaired from the others.
+    fn start_without_a_copy(&mut self, partition: PartitionId, hosts: &[usize]) {
         hosts.iter().for_each(|at| self.start(*at));
-        self.pulses(60);
-        let elected = self.probe(hosts[0], partition).expect("a replica");
-        assert!(elected.leads && !elected.ready, "{elected:?}");
-        self.pulses(100);
-        assert_eq!(self.probe(hosts[0], partition), Some(elected));
+        self.pulses(160);
+        assert_eq!((self.probe(hosts[0], partition), self.leader(partition)), (None, None));
         let health = &self.hosts[hosts[0]].broker.as_ref().expect("a broker").damage[&partition];
-        assert!(health.as_ref().is_some_and(|text| text.contains("is unavailable")), "{health:?}");
+        assert!(health.as_ref().is_some_and(|text| text.contains("start the brokers")), "{health:?}");
     }
 
     /// Checks that the partition accepts writes, and that this host has an intact copy of its records. Returns their number.
@@ -176,20 +176,22 @@ impl World {
 }
 
 #[test]
-fn a_leader_is_replaced_if_only_it_has_a_damaged_uncommitted_batch() {
+fn a_replica_is_replaced_if_only_it_has_a_damaged_uncommitted_batch() {
     for memory in [false, true] {
         let (mut world, partition) = (three(memory), partition_id(0));
         assert!(world.is_acknowledged(partition));
         let hosts = world.corrupt_uncommitted_batch(partition, 0);
-        world.elect_blocked_leader(partition, &hosts[..2]);
+        world.start_without_a_copy(partition, &hosts[..2]);
         world.start(hosts[2]);
-        world.pulses(60);
+        world.pulses(30);
+        assert!(world.leader(partition).is_some());
+        world.pulses(200);
         assert_eq!(world.records_after_recovery(partition, hosts[0]), 2, "the damaged batch is truncated");
     }
 }
 
 #[test]
-fn a_leader_is_replaced_by_a_follower_that_has_its_damaged_uncommitted_batch() {
+fn a_damaged_uncommitted_batch_is_repaired_from_a_follower() {
     // This seed has five replicas.
     let (mut world, partition) = (World::new(5, 5), partition_id(0));
     world.found();
@@ -197,10 +199,9 @@ fn a_leader_is_replaced_by_a_follower_that_has_its_damaged_uncommitted_batch() {
     world.pulses(30);
     assert!(world.is_acknowledged(partition));
     let hosts = world.corrupt_uncommitted_batch(partition, 1);
-    world.elect_blocked_leader(partition, &[hosts[0], hosts[2], hosts[3]]);
+    world.start_without_a_copy(partition, &[hosts[0], hosts[2], hosts[3]]);
     world.start(hosts[1]);
     world.pulses(60);
-    assert_eq!(world.leader(partition), Some(hosts[1]));
     assert_eq!(world.records_after_recovery(partition, hosts[0]), 3, "the damaged batch is repaired");
 }
 
@@ -222,10 +223,8 @@ fn a_retry_is_not_written_again_by_a_replica_that_started_with_the_original_dama
 
         world.network.drops = Box::new(|letter| matches!(letter, Letter::Message(it) if it.wanted.is_some()));
         world.start(victim);
-        world.elect(victim, partition);
-        assert_eq!(world.answer_to(partition, &batch).err(), Some(Refusal::LeaderNotReady));
         world.pulses(30);
-        assert_ne!(world.leader(partition).expect("a leader"), victim, "it hands over until its repair");
+        assert_eq!(world.probe(victim, partition), None, "it stays out of Raft until its repair");
 
         world.network.drops = Box::new(|_| false);
         world.pulses(200);
@@ -243,7 +242,7 @@ fn a_retry_is_not_written_again_by_a_replica_that_started_with_the_original_dama
 }
 
 #[test]
-fn a_follower_that_lost_the_term_of_its_last_committed_entry_is_replaced() {
+fn a_follower_that_lost_the_term_of_its_last_committed_entry_is_repaired() {
     let (mut world, partition) = (three(false), partition_id(0));
     let victim = world.leader(partition).expect("a leader");
     let others = [(victim + 1) % 3, (victim + 2) % 3];
@@ -256,9 +255,8 @@ fn a_follower_that_lost_the_term_of_its_last_committed_entry_is_replaced() {
 
     others.iter().for_each(|at| world.start(*at));
     world.pulses(60);
-    world.rotten.insert(partition, (victim, world.newest_replica(victim)));
     world.start(victim);
-    world.pulses(300);
-    assert!(world.probe(victim, partition).expect("a replica").replica > before.replica);
+    world.pulses(60);
+    assert_eq!(world.probe(victim, partition).expect("a replica").replica, before.replica);
     assert_eq!(world.records_after_recovery(partition, victim), 1);
 }

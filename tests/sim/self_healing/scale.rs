@@ -12,8 +12,8 @@ const RACKS: usize = 3;
 
 #[test]
 fn the_loss_of_a_rack_moves_nothing_and_that_of_a_tenth_of_the_brokers_is_repaired() {
-    let brokers =
-        caudal_harness::suite::number("CAUDAL_SIM_BROKERS").map_or(size(10, 22), |brokers| brokers.max(10) as usize);
+    let brokers = caudal_harness::suite::number("CAUDAL_SIM_BROKERS")
+        .map_or(size(10, 22), |brokers| brokers.max(10) as usize);
     for_each_seed((1, 1), |seed| {
         let mut cluster = Cluster::new(Layout { seed: seed + 1, racks: RACKS, ..Layout::of(brokers) });
         cluster.create_topic(brokers as i32 * size(2, 10), 3);

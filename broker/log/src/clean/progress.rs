@@ -150,12 +150,19 @@ impl Log {
         changes
     }
 
-    /// No responding replica has these missing offsets, so readers get an error. Returns whether that is new.
-    pub fn give_up_missing(&self, range: OffsetRange) -> bool {
-        let lost = &mut self.shared.clean.state().lost;
-        let is_known = lost.at(range.first).is_some_and(|known| known.last >= range.last);
-        lost.mark(range);
-        !is_known
+    /// No responding replica has these missing offsets. Readers get an error only if every replica has confirmed that. Returns
+    /// whether anything is new.
+    pub fn give_up_missing(&self, range: OffsetRange, is_confirmed: bool) -> bool {
+        let mut state = self.shared.clean.state();
+        let is_known = state.lost.at(range.first).is_some_and(|known| known.last >= range.last);
+        let was_unconfirmed = state.unconfirmed.at(range.first).is_some();
+        state.lost.mark(range);
+        if is_confirmed {
+            state.unconfirmed.heal(range.first, range.last.plus(1));
+        } else if !is_known {
+            state.unconfirmed.mark(range);
+        }
+        !is_known || (is_confirmed && was_unconfirmed)
     }
 
     /// Whether a clean file is damaged, or one is missing that no responding replica has.
@@ -201,6 +208,10 @@ impl Reader {
             damaged.ranges().to_vec(),
             if state.is_compacted { state.lost.ranges().to_vec() } else { lost_in_segments },
         )
+    }
+
+    pub(crate) fn is_missing_on_responders(&self, offset: Offset) -> bool {
+        self.shared().clean.state().lost.at(offset).is_some()
     }
 
     pub fn clean_status(&self) -> CleanStatus {

@@ -42,6 +42,8 @@ pub(crate) struct State {
     pub(crate) damaged: Damage,
     /// Offsets that are damaged or missing here, and that no responding replica has.
     pub(crate) lost: Damage,
+    /// Those of them for which some replica has not responded. Readers wait for them.
+    pub(crate) unconfirmed: Damage,
     /// Whether damaged segments can be replaced by clean files.
     pub(crate) is_compacted: bool,
     /// Why cleaning does not progress.
@@ -124,6 +126,7 @@ impl CleanStore {
         self.change(&mut state, |layout| layout.cover(Arc::new(file)));
         state.damaged.heal(first, next);
         state.lost.heal(first, next);
+        state.unconfirmed.heal(first, next);
     }
 
     /// Must be called before readers see that segments are gone.
@@ -154,6 +157,7 @@ impl CleanStore {
         state.loaded.retain(|(file, _)| layout.uses(file));
         state.damaged.forget_before(layout.local_start);
         state.lost.forget_before(layout.local_start);
+        state.unconfirmed.forget_before(layout.local_start);
         self.layout.store(Arc::new(layout));
     }
 

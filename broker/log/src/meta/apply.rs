@@ -70,6 +70,7 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
         MetaField::Jumped(to) => meta = jumped(&meta, to),
         MetaField::Guarded { written_ends } => (meta.guarded, meta.written_ends) = (true, *written_ends),
         MetaField::Marked(term) => meta.marked_term = term.0,
+        MetaField::DoubtfulTail(is_doubtful) => meta.doubtful_tail = *is_doubtful,
         MetaField::Inherited(successor) => meta = inherited(meta, successor),
         MetaField::Removed => {
             meta = PartitionMeta { replica_id: meta.replica_id, removed: true, ..Default::default() };
@@ -78,7 +79,7 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
     Ok(meta)
 }
 
-/// The record of a log that starts again elsewhere: of the old record only the replica id is kept, and what guards offsets.
+/// The record of a log that starts again elsewhere: of the old record only the replica id is kept, and what guards offsets and votes.
 fn jumped(before: &PartitionMeta, jumped: &Jumped) -> PartitionMeta {
     let before_first = jumped.start.first_index.prev().0;
     let mut meta = PartitionMeta {
@@ -86,6 +87,7 @@ fn jumped(before: &PartitionMeta, jumped: &Jumped) -> PartitionMeta {
         guarded: before.guarded,
         written_ends: before.written_ends,
         marked_term: before.marked_term,
+        doubtful_tail: before.doubtful_tail,
         term: jumped.term.0,
         vote: jumped.vote,
         commit: before_first,
@@ -114,6 +116,7 @@ fn inherited(meta: PartitionMeta, successor: &Inherited) -> PartitionMeta {
         durable_term: successor.last_term.0,
         log_start: successor.log_start.0,
         head: successor.head.map(|head| head.encode()).unwrap_or_default(),
+        doubtful_tail: false,
         // A record that was lost may have had a mark.
         marked_term: if meta.replica_id == 0 { successor.term.0 } else { meta.marked_term },
         ..meta

@@ -93,8 +93,12 @@ impl Reader {
         to: Index,
         visit: impl FnMut(&mut Pages, &FrameHeader, Position) -> Result<bool, ReadError>,
     ) -> Result<(), ReadError> {
+        let cuts = self.shared.cuts();
         let walked = self.walk_segments(from, to, visit);
-        if let Err(ReadError::DamagedEntry { index }) = walked {
+        // Entries that are truncated during the walk only look damaged.
+        if let Err(ReadError::DamagedEntry { index }) = walked
+            && self.shared.cuts() == cuts
+        {
             self.shared.damaged_entries().note(index);
         }
         walked

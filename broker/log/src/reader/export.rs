@@ -36,7 +36,7 @@ pub struct Exported {
 
 impl Reader {
     /// Reads about `max_bytes` of batches, including markers and aborted ones. `end` must be committed and stable. With
-    /// `accepts_loss`, records that no responding replica has count as lost; otherwise only those that the log records as lost.
+    /// `accepts_loss`, damaged records that no replica has count as lost; otherwise only those that the log records as lost.
     ///
     /// # Errors
     /// As [`Reader::read`]. `Damaged` means that the first batch, or its marker, may still be repaired.

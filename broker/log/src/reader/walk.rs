@@ -9,7 +9,7 @@ use crate::bookmarks::Bookmark;
 use crate::index::{INDEX_STEP_BYTES, IndexEntry};
 use crate::limits::FRESH_TAIL_MS;
 use crate::pages::{From, Pages, is_bad_sector};
-use crate::scan::resync;
+use crate::scan::{Resume, resync};
 use crate::segment::SEGMENT_HEADER_BYTES;
 use crate::shared::View;
 use crate::{FRAME_HEADER_BYTES, FrameHeader, Map, Tip};
@@ -200,7 +200,9 @@ impl<'a> Walk<'a> {
         let known = self.view.indexes.read().0.after(Position(self.position));
         let limit = known.map_or(self.view.end, |entry| entry.position.0);
         let mut pages = Pages::new(self.view.file.clone(), From::Cache)?.cut(limit);
-        if let Some((header, position)) = resync(&mut pages, &self.tip, self.position)? {
+        if let Some((header, position)) =
+            resync(Resume::LastRun, &mut pages, &self.tip, self.position, self.tip.index)?
+        {
             self.position = position;
             self.tip = Tip { chain: header.prev, index: header.index.prev(), ..self.tip };
             self.tip.next_offset = header.base_offset;

@@ -17,6 +17,9 @@ use crate::segment::{Active, Sealed, SegmentHeader};
 use crate::writer::LogConfig;
 use crate::{FRAME_HEADER_BYTES, FrameHeader, Fs, PartitionMeta, footer, paths};
 
+/// The smallest unit in which a disk fails.
+const SECTOR_BYTES: u64 = 512;
+
 /// What was collected from the segments so far.
 pub(super) struct Fold<'a> {
     fs: &'a dyn Fs,
@@ -35,6 +38,7 @@ pub(super) struct Fold<'a> {
     pub(super) holes: Vec<Hole>,
     pub(super) lost_end: bool,
     pub(super) unread_end: bool,
+    pub(super) may_be_cut_short: bool,
     pub(super) verified: bool,
     pub(super) put_right: usize,
 }
@@ -67,6 +71,7 @@ impl<'a> Fold<'a> {
             holes: Vec::new(),
             lost_end: false,
             unread_end: false,
+            may_be_cut_short: false,
             verified: true,
             put_right: 0,
         }
@@ -99,7 +104,11 @@ impl<'a> Fold<'a> {
             Some(contents) if end.is_some() || !self.goes_on(found, &contents)? => contents,
             _ => {
                 let Some(contents) = self.scan_sealed(found, end)? else { return Ok(false) };
-                footer::write(self.fs, self.dir, &header, &contents);
+                // An index file has the producers of all earlier segments, so it would keep a guess beyond the repair.
+                let is_exact = self.holes.is_empty() && contents.holes.is_empty();
+                if is_exact || !self.meta.can_be_quarantined(header.partition) {
+                    footer::write(self.fs, self.dir, &header, &contents);
+                }
                 contents
             }
         };
@@ -180,10 +189,9 @@ impl<'a> Fold<'a> {
         // A file that was not trusted may describe any entries.
         active.indexed_to = has_index.then_some(Index(u64::MAX));
         active.indexed_end = indexed_end;
-        if written_end > active.contents.end && !self.lost_end {
-            active.clear_rest().and_then(|()| active.file.sync()).map_err(io)?;
-            active.synced(active.writes());
-        }
+        // A bad sector leaves no remains of a frame only if both begin at the same position.
+        let end = active.contents.end;
+        self.may_be_cut_short = active.has_rest() || end.is_multiple_of(SECTOR_BYTES) || found.length <= end;
         Ok(active)
     }
 

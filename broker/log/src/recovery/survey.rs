@@ -15,7 +15,7 @@ use crate::frame::{FrameError, MAGIC};
 use crate::limits::SEGMENT_EMPTY_BYTES;
 use crate::pages::{From, Pages, sync_anew};
 use crate::round::FIRST_GENERATION;
-use crate::scan::resync;
+use crate::scan::{Resume, resync};
 use crate::segment::{HEAD_BYTES, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::{
     FRAME_HEADER_BYTES, File, FrameHeader, Fs, MARK_UNKNOWN, OpenMode, PartitionMeta, Tip, footer, paths,
@@ -105,12 +105,12 @@ impl Survey {
 
     /// Uses the prepared segment as the newest one if it has frames after a first header that became zeros. Otherwise the log
     /// would end at `tip`, below its durable mark. Returns whether it did.
-    pub(super) fn take_next(&mut self, fs: &dyn Fs, tip: &Tip) -> Result<bool, OpenError> {
+    pub(super) fn take_next(&mut self, fs: &dyn Fs, tip: &Tip, durable: Index) -> Result<bool, OpenError> {
         let Some(next) = &self.next else { return Ok(false) };
         let found = next
             .file(fs)
             .and_then(|file| Pages::new(file, From::Disk))
-            .and_then(|mut pages| resync(&mut pages, tip, SEGMENT_HEADER_BYTES))
+            .and_then(|mut pages| resync(Resume::LastRun, &mut pages, tip, SEGMENT_HEADER_BYTES, durable))
             .map_err(OpenError::io(&next.path))?;
         if found.is_none() {
             return Ok(false);

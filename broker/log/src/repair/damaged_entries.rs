@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::ids::{Index, Offset};
 
+use crate::OffsetRange;
 use crate::damage::Damage;
-use crate::{Hole, OffsetRange};
 
 /// The damaged entries of one log.
 #[derive(Debug, Default)]
 pub(crate) struct DamagedEntries {
     /// The first entry of each damaged run, and the tick until which it is left alone.
     waiting: BTreeMap<Index, u64>,
-    /// Records that no responding replica has.
+    /// Records that no replica has.
     lost: Damage,
-    /// The damage with which the log was opened. The producers' batches in it may never have been read.
-    holes: Vec<Hole>,
+    /// Records that no responding replica has.
+    unavailable: Damage,
 }
 
 impl DamagedEntries {
@@ -24,21 +24,8 @@ impl DamagedEntries {
         self.waiting.entry(index).or_default();
     }
 
-    /// Notes damage that was found when the log was opened.
-    pub(super) fn note_hole(&mut self, hole: Hole) {
-        self.note(hole.first_index);
-        self.holes.push(hole);
-    }
-
-    /// Whether an entry could not be read when the log was opened.
-    pub(super) fn was_hidden(&self, index: Index) -> bool {
-        self.holes.iter().any(|hole| hole.has(index))
-    }
-
-    /// Whether records that could not be read when the log was opened are neither repaired nor postponed.
-    pub(super) fn awaits_hidden_batches(&self) -> bool {
-        let mut with_records = self.holes.iter().filter(|hole| hole.offsets().is_some());
-        with_records.any(|hole| self.waiting.get(&hole.first_index) == Some(&0))
+    pub(crate) fn unavailable(&mut self) -> &mut Damage {
+        &mut self.unavailable
     }
 
     /// Whether no entry is damaged.
@@ -84,6 +71,7 @@ impl DamagedEntries {
     /// Notes that these records exist again.
     pub(super) fn find(&mut self, first: Offset, next: Offset) {
         self.lost.heal(first, next);
+        self.unavailable.heal(first, next);
     }
 
     /// The records that no replica has.
@@ -100,11 +88,13 @@ impl DamagedEntries {
     pub(crate) fn begin(&mut self, first: Index, log_start: Offset) {
         self.waiting.retain(|index, _| *index >= first);
         self.lost.forget_before(log_start);
+        self.unavailable.forget_before(log_start);
     }
 
     /// Forgets the entries from an index on, and the records from an offset on: they were truncated.
     pub(crate) fn cut(&mut self, from: Index, offset: Offset) {
         self.waiting.retain(|index, _| *index < from);
         self.lost.forget_from(offset);
+        self.unavailable.forget_from(offset);
     }
 }

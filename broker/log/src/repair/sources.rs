@@ -7,13 +7,13 @@ use bytes::Bytes;
 use caudal_broker_base::ids::Index;
 
 use super::Stretch;
-use crate::contents::Contents;
+use crate::contents::{Contents, Indexes};
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
-use crate::scan::{ScanError, scan};
+use crate::scan::{Resume, ScanError, scan_with};
 use crate::segment::SEGMENT_HEADER_BYTES;
 use crate::shared::Shared;
-use crate::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, OpenMode, Tip, paths};
+use crate::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, OpenMode, paths};
 
 /// Ranges of entries, including both ends, in order.
 type Runs = Vec<(Index, Index)>;
@@ -28,8 +28,14 @@ pub(super) struct Sources {
 }
 
 struct Source {
+    file: Arc<dyn File>,
+    resume: Resume,
     pages: Pages,
     damaged: Runs,
+    /// They include the first frame after each hole.
+    indexes: Arc<Indexes>,
+    /// The frame at which the last search ended, and its position.
+    cursor: (Index, u64),
 }
 
 impl Sources {
@@ -41,7 +47,7 @@ impl Sources {
         // The disk first, because the next start reads it.
         for mode in [OpenMode::Direct, OpenMode::Read] {
             match shared.fs.open(&path, mode) {
-                Ok(file) => match Source::look(file, stretch)? {
+                Ok(file) => match Source::look(file, stretch, Resume::LastRun)? {
                     Some(source) => files.push(source),
                     None => unnamed = true,
                 },
@@ -57,8 +63,16 @@ impl Sources {
             // A reader may still have the file open.
             None => {
                 let open = shared.at_hand(stretch.sequence());
-                files.extend(open.map(|file| Source::look(file, stretch)).transpose()?.flatten());
+                files.extend(
+                    open.map(|file| Source::look(file, stretch, Resume::LastRun)).transpose()?.flatten(),
+                );
             }
+        }
+        // The intact frames between two damaged headers may be the only copy of their entries.
+        let may_hide_frames =
+            |source: &&Source| source.damaged.iter().any(|(first, last)| last.0 > first.0 + 1);
+        if let Some(source) = files.last().filter(may_hide_frames) {
+            files.extend(Source::look(Arc::clone(&source.file), stretch, Resume::NextFrame)?);
         }
         Ok(Sources { files, unnamed, all: (stretch.base.index.next(), stretch.goal.index) })
     }
@@ -75,50 +89,46 @@ impl Sources {
 
     /// The first range of entries that no copy has.
     pub(super) fn lacking(&self) -> Option<(Index, Index)> {
-        let Some((first, others)) = self.files.split_first() else { return Some(self.all) };
-        first.damaged.iter().find_map(|&(from, to)| {
-            let mut next = from;
-            // Another copy may have a part of the range.
-            while next <= to {
-                let last = others.iter().map(|other| other.damaged_from(next)).min();
-                match last.unwrap_or(Some(to)) {
-                    Some(last) => return Some((next, last.min(to))),
-                    None => next = next.next(),
-                }
-            }
-            None
-        })
-    }
-
-    /// The range of damaged entries that starts with this one; `None` if no copy was damaged there.
-    pub(super) fn run_with(&self, index: Index) -> Option<(Index, Index)> {
-        if self.files.is_empty() {
-            return Some((index, self.all.1));
+        // Such a range begins with the stretch, or where the damage of a copy begins.
+        let mut candidates = vec![self.all.0];
+        for source in &self.files {
+            candidates.extend(source.damaged.iter().map(|(first, _)| *first));
         }
-        self.files.iter().filter_map(|source| source.damaged_from(index)).min().map(|last| (index, last))
+        candidates.retain(|index| (self.all.0..=self.all.1).contains(index));
+        candidates.sort_unstable();
+        let is_lacking =
+            |index: &Index| self.files.iter().all(|source| source.damaged_from(*index).is_some());
+        candidates.into_iter().find(is_lacking).map(|first| self.run_with(first))
     }
 
-    /// For a damaged range that begins after `tip`, at `position`, and ends with the entry `last`: the end of that entry, and
-    /// the position of the next frame. `None` if no file has anything after the range.
-    pub(super) fn behind(&mut self, tip: &Tip, position: u64, last: Index) -> io::Result<Option<(Tip, u64)>> {
+    /// The range of damaged entries that starts with this one.
+    pub(super) fn run_with(&self, index: Index) -> (Index, Index) {
+        let mut last = self.all.1;
+        for source in &self.files {
+            // An entry may have become unreadable since the scan.
+            last = last.min(source.damaged_from(index).unwrap_or(index));
+        }
+        (index, last)
+    }
+
+    /// The header of an entry, if that is intact in any copy.
+    pub(super) fn header(&mut self, index: Index) -> io::Result<Option<FrameHeader>> {
         for source in &mut self.files {
-            let mut contents = Contents { end: position, ..Contents::empty(*tip, ProducerFold::default()) };
-            match scan(&mut source.pages, &mut contents, last, Some(last.next())) {
-                Ok(_) | Err(ScanError::Unknown { .. }) => {}
-                Err(ScanError::Io(error)) => return Err(error),
-            }
-            if contents.tip.index == last {
-                return Ok(Some((contents.tip, contents.end)));
+            if let Some(header) = source.seek(index)? {
+                return Ok(Some(header));
             }
         }
         Ok(None)
     }
 
-    /// The intact entry after `tip`, whose frame begins at `position`; `None` if it is damaged in every copy.
-    pub(super) fn entry(&mut self, tip: &Tip, position: u64) -> io::Result<Option<Entry>> {
+    /// An entry with the chain value before it; `None` if it is damaged in every copy. A frame that may be a record's content
+    /// counts only if that value is the `expected` one.
+    pub(super) fn entry(&mut self, index: Index, expected: Option<u32>) -> io::Result<Option<(u32, Entry)>> {
         for source in &mut self.files {
-            if let Some(entry) = entry_at(&mut source.pages, tip, position)? {
-                return Ok(Some(entry));
+            if let Some((prev, entry)) = source.entry(index)?
+                && (source.resume == Resume::LastRun || expected.is_none_or(|chain| chain == prev))
+            {
+                return Ok(Some((prev, entry)));
             }
         }
         Ok(None)
@@ -127,11 +137,11 @@ impl Sources {
 
 impl Source {
     /// `None` if the file is intact but holds other entries than the log did.
-    fn look(file: Arc<dyn File>, stretch: &Stretch) -> io::Result<Option<Source>> {
-        let mut pages = Pages::new(file, From::Cache)?.cut(stretch.end.unwrap_or(u64::MAX));
+    fn look(file: Arc<dyn File>, stretch: &Stretch, resume: Resume) -> io::Result<Option<Source>> {
+        let mut pages = Pages::new(Arc::clone(&file), From::Cache)?.cut(stretch.end.unwrap_or(u64::MAX));
         let goal = stretch.goal.index;
-        let mut contents = Contents::empty(stretch.base, ProducerFold::default());
-        match scan(&mut pages, &mut contents, goal, Some(goal.next())) {
+        let mut contents = Contents::empty(stretch.file_base, ProducerFold::default());
+        match scan_with(resume, &mut pages, &mut contents, goal, Some(goal.next())) {
             // The unreadable part begins after the last frame that can be read.
             Ok(_) | Err(ScanError::Unknown { .. }) => {}
             Err(ScanError::Io(error)) => return Err(error),
@@ -142,21 +152,49 @@ impl Source {
             damaged.push((contents.tip.index.next(), goal));
         }
         let other = damaged.is_empty() && contents.tip.chain != stretch.goal.chain;
-        Ok((!other).then_some(Source { pages, damaged }))
+        if stretch.base.index < stretch.file_base.index {
+            damaged.insert(0, (stretch.base.index.next(), stretch.file_base.index));
+        }
+        let cursor = (Index(0), 0);
+        Ok((!other).then_some(Source { file, resume, pages, damaged, indexes: contents.indexes, cursor }))
     }
 
     /// The last entry of the damaged range that contains this one.
     fn damaged_from(&self, index: Index) -> Option<Index> {
-        self.damaged.iter().find(|(first, last)| (*first..=*last).contains(&index)).map(|(_, last)| *last)
+        let at = self.damaged.partition_point(|(_, last)| *last < index);
+        self.damaged.get(at).filter(|(first, _)| *first <= index).map(|(_, last)| *last)
     }
-}
 
-fn entry_at(pages: &mut Pages, tip: &Tip, position: u64) -> io::Result<Option<Entry>> {
-    let Ok(header) = FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?) else { return Ok(None) };
-    if !tip.is_followed_by(&header) || position + header.frame_bytes() > pages.length() {
-        return Ok(None);
+    /// Moves the cursor to the frame of an entry, and returns its header.
+    fn seek(&mut self, index: Index) -> io::Result<Option<FrameHeader>> {
+        let Some(indexed) = self.indexes.read().0.by_index(index) else { return Ok(None) };
+        if !(indexed.index..=index).contains(&self.cursor.0) {
+            self.cursor = (indexed.index, indexed.position.0);
+        }
+        loop {
+            let (expected, position) = self.cursor;
+            let Ok(header) = FrameHeader::parse(self.pages.get(position, FRAME_HEADER_BYTES)?) else {
+                return Ok(None);
+            };
+            let end = position + header.frame_bytes();
+            if header.index != expected || end > self.pages.length() {
+                return Ok(None);
+            }
+            if expected == index {
+                return Ok(Some(header));
+            }
+            self.cursor = (expected.next(), end);
+        }
     }
-    let payload = pages.get(position + FRAME_HEADER_BYTES as u64, header.payload_len as usize)?;
-    let intact = header.check_payload(payload);
-    Ok(intact.then(|| header.entry(Bytes::copy_from_slice(payload))))
+
+    fn entry(&mut self, index: Index) -> io::Result<Option<(u32, Entry)>> {
+        if self.damaged_from(index).is_some() {
+            return Ok(None);
+        }
+        let Some(header) = self.seek(index)? else { return Ok(None) };
+        let position = self.cursor.1 + FRAME_HEADER_BYTES as u64;
+        let payload = self.pages.get(position, header.payload_len as usize)?;
+        let intact = header.check_payload(payload);
+        Ok(intact.then(|| (header.prev, header.entry(Bytes::copy_from_slice(payload)))))
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::rig::{PARTITION, Rig, SMALL, Script, payload_at};
-use crate::{Job, OffsetRange, ReadError, Round};
+use crate::{Entry, Job, MetaChange, MetaField, OffsetRange, ReadError, Recovered, Round, Voters};
 
 /// A log of several segments, and its entries.
 fn filled() -> (Rig, Vec<Entry>) {
@@ -35,7 +35,12 @@ fn install(rig: &mut Rig, stretch: &Stretch, built: Built) {
     let sequence = stretch.sequence();
     let install = Job::Install { partition: PARTITION, generation: 1, sequence };
     rig.disk.run(vec![Round { jobs: vec![install], ..Round::default() }]).unwrap();
-    rig.log.installed(stretch, built);
+    if rig.log.reopens_after_repair() {
+        rig.log.index_installed(stretch, &built);
+        restart(rig);
+    } else {
+        rig.log.installed(stretch, &built);
+    }
 }
 
 /// Repairs all damage with the entries that are asked for; returns how many these were.
@@ -47,12 +52,12 @@ fn repair(rig: &mut Rig, entries: &[Entry]) -> usize {
 fn look_at_damage(rig: &mut Rig, entries: &[Entry], intact_too: bool) -> usize {
     let mut lent = 0;
     while let Some(stretch) = stretch(rig) {
-        let mut progress = rig.log.reader().repair(stretch).unwrap();
+        let mut progress = rig.log.reader().repair(stretch, None).unwrap();
         loop {
             match progress {
                 Progress::Lacks(rebuild, (first, _)) => {
                     lent += 1;
-                    progress = rebuild.go_on(&[entry(entries, first)]).unwrap();
+                    progress = rebuild.go_on(None, &[entry(entries, first)]).unwrap();
                 }
                 Progress::Built(built) => break install(rig, &stretch, built),
                 Progress::Whole if intact_too => break rig.log.is_whole(&stretch),
@@ -185,11 +190,11 @@ fn entries_that_are_not_what_the_log_held_repair_nothing() {
     ];
     let stretch = stretch(&mut rig).unwrap();
     for entry in wrong {
-        let Progress::Lacks(rebuild, run) = rig.log.reader().repair(stretch).unwrap() else {
+        let Progress::Lacks(rebuild, run) = rig.log.reader().repair(stretch, None).unwrap() else {
             panic!("it lacks one")
         };
         assert_eq!(run, (index, index));
-        let progress = rebuild.go_on(std::slice::from_ref(&entry)).unwrap();
+        let progress = rebuild.go_on(None, std::slice::from_ref(&entry)).unwrap();
         assert!(matches!(progress, Progress::Differs(_)), "{entry:?}: {progress:?}");
     }
     assert!(rig.log.is_damaged(), "it is as it was");
@@ -237,7 +242,7 @@ fn a_start_finds_damage_that_was_found_while_the_log_was_written() {
 /// Repairs a stretch without entries of another replica.
 fn repair_alone(rig: &mut Rig) {
     let stretch = stretch(rig).unwrap();
-    let mut progress = rig.log.reader().repair(stretch).unwrap();
+    let mut progress = rig.log.reader().repair(stretch, None).unwrap();
     loop {
         progress = match progress {
             Progress::Lacks(rebuild, run) => rebuild.go_on_without(rig.log.with_terms(run)).unwrap(),
@@ -272,7 +277,7 @@ fn nothing_takes_the_place_of_entries_that_lie_under_another_name() {
         let base = rig.log.shared.segments().sealed[1].base;
         rig.log.shared.damaged_entries().note(base.index.next());
         let stretch = stretch(&mut rig).unwrap();
-        let progress = rig.log.reader().repair(stretch).unwrap();
+        let progress = rig.log.reader().repair(stretch, None).unwrap();
         let Progress::Lacks(rebuild, run) = progress else { panic!("{progress:?}") };
         let progress = rebuild.go_on_without(rig.log.with_terms(run)).unwrap();
         assert!(matches!(progress, Progress::Unread(_)), "{progress:?}");
@@ -329,6 +334,8 @@ fn cut_short() -> (Rig, Vec<Entry>) {
     rig.remove_indexes();
     let holes = rig.restart().holes;
     rig.log.note_holes(&holes);
+    // The file is then replaced under its readers.
+    rig.log.opened_with_holes = false;
     (rig, entries)
 }
 
@@ -361,28 +368,84 @@ fn a_read_during_a_repair_leaves_no_record_out() {
     assert_eq!(read.next_offset, entries[read.batches.len() - 1].next_offset());
 }
 
+/// Gives the replica two peers, so that damage quarantines it.
+fn replicate(rig: &mut Rig) {
+    let voters = Voters { voters: vec![1, 2, 3], ..Voters::default() };
+    let what = MetaField::Conf { applied: Index(10), voters };
+    rig.disk
+        .run(vec![Round { meta: vec![MetaChange { partition: PARTITION, what }], ..Round::default() }])
+        .unwrap();
+}
+
+/// Restarts the log as a shard does.
+fn restart(rig: &mut Rig) -> Recovered {
+    let recovered = rig.restart();
+    rig.log.note_holes(&recovered.holes);
+    if recovered.needs_quarantine(&rig.meta()) {
+        rig.log.quarantine(&[]);
+    }
+    recovered
+}
+
 #[test]
-fn a_repair_restores_the_hidden_producers_but_not_the_expired_ones() {
+fn no_index_file_keeps_the_producers_that_were_derived_around_a_hole() {
     let mut rig = Rig::new(SMALL);
+    replicate(&mut rig);
     let mut script = Script::start();
-    let expired = script.produced(1, 0);
-    let hidden = [script.produced(2, 0), script.transactional(3), script.transactional(4)];
-    let mut entries = [std::slice::from_ref(&expired), &hidden, &script.batches(8)].concat();
-    entries.push(script.marker(4));
+    let mut entries = vec![script.transactional(1), script.produced(2, 0), script.marker(1)];
+    entries.extend(script.batches(12));
     rig.append(&entries);
     rig.mark();
-    for (place, _) in &rig.frames(1)[1..=hidden.len()] {
+    let exact = rig.restart().producers;
+    for (place, _) in &rig.frames(1)[1..3] {
         rig.damage(1, payload_at(*place) + 65, |bytes| bytes[0] ^= 4);
     }
     rig.remove_indexes();
-    let recovered = rig.restart();
-    rig.log.note_holes(&recovered.holes);
-    rig.log.forget_producers(&[(expired.index, 1), (entries.last().unwrap().index, 4)]);
-
-    assert!(rig.log.awaits_hidden_batches());
+    assert_ne!(restart(&mut rig).producers, exact);
+    rig.close();
     repair(&mut rig, &entries);
-    assert!(!rig.log.awaits_hidden_batches());
-    let restored = rig.log.active.contents.producers.batches();
-    let restored: Vec<_> = restored.iter().map(|batch| (batch.producer_id, batch.open.is_some())).collect();
-    assert_eq!(restored, [(2, false), (3, true)], "1 has expired, and 4 after the end of its transaction");
+    assert_eq!(rig.restart().producers, exact);
+}
+
+#[test]
+fn a_damaged_log_keeps_its_torn_tail_until_it_is_repaired() {
+    let (mut rig, entries) = filled();
+    replicate(&mut rig);
+    rig.mark();
+    let (place, last) = *rig.frames(3).last().unwrap();
+    rig.damage(3, place + last.frame_bytes(), |bytes| bytes[..8].fill(7));
+    rig.damage(1, payload_at(rig.frames(1)[1].0) + 65, |bytes| bytes[0] ^= 4);
+    rig.remove_indexes();
+    for _ in 0..2 {
+        assert!(restart(&mut rig).may_be_cut_short && rig.log.active.has_rest());
+    }
+    repair(&mut rig, &entries);
+    assert!(!rig.log.active.has_rest());
+}
+
+#[test]
+fn damage_on_both_sides_of_a_segment_boundary_is_repaired() {
+    let (mut rig, entries) = filled();
+    replicate(&mut rig);
+    rig.mark();
+    for (sequence, place) in [(1, rig.frames(1)[2].0), (2, rig.frames(2)[0].0)] {
+        rig.damage(sequence, place, |bytes| bytes[..32].fill(1));
+    }
+    rig.remove_indexes();
+    restart(&mut rig);
+    assert_eq!(repair(&mut rig, &entries), 2);
+    check(&mut rig);
+}
+
+#[test]
+fn a_damaged_log_lends_all_its_intact_entries() {
+    let (rig, entries, index) = damaged(true);
+    let stretch = rig.log.stretch_with(index).unwrap();
+    let lend = |first| rig.log.reader().lend(&stretch, (first, index.next()), usize::MAX).unwrap();
+    assert_eq!(lend(index), Loan::DamagedTo(index));
+    let Loan::Entries { entries: lent, .. } = lend(index.next()) else { panic!("it is intact") };
+    assert_eq!(
+        lent.iter().map(|entry| entry.base_offset).collect::<Vec<_>>(),
+        [entry(&entries, index.next()).base_offset]
+    );
 }

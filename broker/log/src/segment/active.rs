@@ -273,6 +273,11 @@ impl Active {
         self.live = live((self.sequence, &self.file), self.live.map.clone(), &self.contents);
     }
 
+    /// Whether any byte after the last frame may not be zero.
+    pub(crate) fn has_rest(&self) -> bool {
+        self.written_end > self.contents.end
+    }
+
     /// Writes zeros over everything after the last frame. Otherwise, if a frame is damaged later, truncated frames after it
     /// could look like its successors. If the disk is full, they stay until the next write finds room.
     ///

@@ -47,7 +47,13 @@ struct Reopened {
 
 impl Log {
     /// Removes the entries from an index on: waiting ones at once, written ones as soon as no durable mark covers them.
-    pub(super) fn truncate(&mut self, from: Index) -> Result<(), Fatal> {
+    ///
+    /// It derives the state before them from the segment. If that `must_be_intact` but is damaged, the result is `false`, and
+    /// the log must be opened again before anything is appended.
+    ///
+    /// # Errors
+    /// The file system fails, or the index is before the log's first.
+    pub fn truncate(&mut self, from: Index, must_be_intact: bool) -> Result<bool, Fatal> {
         if from < self.start.first_index {
             return Err(
                 self.broken(&format!("entry {from} lies before the log's first, {}", self.start.first_index))
@@ -61,7 +67,7 @@ impl Log {
         }
         self.appended = self.tip_before(from)?;
         if from > self.written() {
-            return Ok(());
+            return Ok(true);
         }
         self.synced = self.synced.min(from.prev());
         if let Some(planned) = &mut self.planned {
@@ -69,13 +75,21 @@ impl Log {
         }
         self.indexing.cancel();
         let cut = self.cut_at(from)?;
-        self.appended = match &cut.target {
-            Target::Active(contents) => contents.tip,
-            Target::Sealed(reopened) => reopened.contents.tip,
+        let remaining = match &cut.target {
+            Target::Active(contents) => contents,
+            Target::Sealed(reopened) => &reopened.contents,
         };
+        if must_be_intact && (remaining.tip.index != from.prev() || !remaining.holes.is_empty()) {
+            self.shared.damaged_entries().note(remaining.first_index());
+            return Ok(false);
+        }
+        self.appended = remaining.tip;
         let waits = self.mark.recorded >= from || !cut.files.is_empty() || self.is_journaled();
         self.cut = Some(cut);
-        if waits { Ok(()) } else { self.carry_out_cut() }
+        if !waits {
+            self.carry_out_cut()?;
+        }
+        Ok(true)
     }
 
     /// The end of the entry before `from`, if that is still waiting. Otherwise the value does not matter, because the caller

@@ -280,7 +280,7 @@ impl Log {
         };
         let contents = &self.active.contents;
         let due = (self.roll && !contents.is_empty()) || contents.end >= self.limit() / 2;
-        !asked && due && self.cut.is_none() && !self.lost_end
+        !asked && due && self.cut.is_none() && !self.lost_end && !self.is_quarantined
     }
 
     fn plan_next(&mut self, now_ms: i64, round: &mut Round) {

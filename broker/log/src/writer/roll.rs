@@ -44,6 +44,9 @@ impl Log {
     /// Requests that the active segment be sealed if its first entry is older than the topic's setting. Must be called every
     /// few seconds, because it also notes how long segments with dates after `now_ms` have existed.
     pub fn roll_if_old(&mut self, now_ms: i64) {
+        if self.is_quarantined {
+            return;
+        }
         let from_the_future = self.appended.append_time > now_ms;
         let segments = if from_the_future { self.written_segments() } else { Vec::new() };
         self.future_dated.look(&segments, now_ms);

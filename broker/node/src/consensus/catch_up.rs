@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_log::Entry;
 use caudal_proto::peer::Class;
 use raft::eraftpb::{Message, MessageType};
@@ -150,11 +150,6 @@ impl Replica {
         self.catching_up.remove(&message.to);
         self.raw_mut().raft.adjust_max_inflight_msgs(message.to, PEER_MESSAGES_IN_FLIGHT);
         Class::Appends
-    }
-
-    /// Takes in the terms of repaired entries, each with its first index. With other terms they could not be sent to a follower.
-    pub fn correct_terms(&mut self, found: &[(Index, Term)]) {
-        self.raw_mut().mut_store().correct_terms(found);
     }
 
     /// Called when leadership is lost: no follower catches up from here any more.

@@ -21,6 +21,7 @@ impl Replica {
         message.prev = is_append.then(|| self.raw().store().chain(index, term)).flatten();
         message.paced = is_append && self.paces(message.to);
         self.guard.tell(&mut message);
+        self.report_log_end(&mut message);
         Some((class, message))
     }
 
@@ -53,30 +54,10 @@ impl Replica {
         (term >= self.term() && commit > self.last_index()).then_some(commit)
     }
 
-    /// As [`Replica::lost_by_heartbeat`], for any message. A log that can never be continued counts as having lost its end.
+    /// As [`Replica::lost_by_heartbeat`], for any message.
     pub fn lost_by_message(&self, message: &peer::Message) -> Option<Index> {
-        if self.has_lost_term_before(message) {
-            return Some(self.last_proposed().next());
-        }
         let is_heartbeat = message.r#type == MessageType::MsgHeartbeat as i32;
         self.lost_by_heartbeat(Term(message.term), Index(message.commit)).filter(|_| is_heartbeat)
-    }
-
-    /// Whether an append follows the last committed entry, whose header is lost here and whose term was guessed too low. Raft
-    /// would reject every append, and the segment is repaired only after later entries are committed.
-    fn has_lost_term_before(&self, message: &peer::Message) -> bool {
-        // Only a ready leader sets `committed`, so a quorum has existed without this replica.
-        let is_current = message.committed > 0 && Term(message.term) >= self.term();
-        if message.r#type != MessageType::MsgAppend as i32
-            || !is_current
-            || Index(message.index) != self.commit()
-        {
-            return false;
-        }
-        let term = self.raw().raft.raft_log.term(message.index);
-        term.is_ok_and(|term| {
-            term < message.log_term && self.raw().store().chain(self.commit(), Term(term)).is_none()
-        })
     }
 
     /// Whether Raft has messages to send.

@@ -21,6 +21,7 @@
 
 mod catch_up;
 mod context;
+mod doubt;
 mod draws;
 mod entry_ends;
 mod group;
@@ -36,6 +37,7 @@ mod wire;
 
 pub use catch_up::CatchUpRead;
 pub(crate) use catch_up::CatchUpWindows;
+pub(crate) use doubt::{election_call, reject_pre_vote};
 pub use group::{Candidacy, Change, Follower, Role};
 pub use guard::Guard;
 pub use proven::proven_changes;

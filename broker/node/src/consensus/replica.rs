@@ -13,6 +13,7 @@ use raft::{Config, RawNode};
 
 use super::catch_up::{CatchUpRead, CatchingUp};
 use super::context::to_raft;
+use super::doubt::Doubt;
 use super::draws::Draws;
 use super::group::{Candidacy, Role};
 use super::guard::Guard;
@@ -97,6 +98,7 @@ pub struct Replica {
     /// The last `Ready` that changed the term or the vote, or made the partition guarded.
     term_ready: u64,
     pub(super) guard: Guard,
+    pub(super) doubt: Option<Box<Doubt>>,
     pub(super) pace: Pace,
     /// Messages that need not wait for a sync, or whose sync has completed.
     freed: Vec<Message>,
@@ -154,6 +156,7 @@ impl Replica {
             unpersisted_bytes: 0,
             term_ready: 0,
             guard,
+            doubt: None,
             pace: Pace::default(),
             freed: Vec::new(),
             reading: Vec::new(),
@@ -283,6 +286,9 @@ impl Replica {
     /// # Errors
     /// The leader's log has other entries before the sent ones: the partition must stop.
     pub fn step(&mut self, message: peer::Message) -> Result<(), String> {
+        if self.abstains(&message) {
+            return Ok(());
+        }
         let prev = message.prev;
         let stands_in = (self.role() == Role::Candidate).then(|| self.term());
         self.guard.hear(&message, stands_in);

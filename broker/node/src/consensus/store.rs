@@ -214,10 +214,6 @@ impl Store {
         self.read_chains = Vec::new();
     }
 
-    pub(super) fn correct_terms(&mut self, found: &[(Index, Term)]) {
-        self.terms.correct(found);
-    }
-
     /// The log begins at `first` from now on.
     pub(super) fn compact(&mut self, first: Index) {
         self.terms.compact(first);

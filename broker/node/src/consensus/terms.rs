@@ -1,7 +1,6 @@
 //! The terms of a log's entries, in memory; indexes outside the log have no term.
 
 use caudal_broker_base::ids::{Index, Term};
-use caudal_broker_log::correct_terms;
 
 /// The term of each index from `first - 1` to `last`.
 #[derive(Debug, Clone)]
@@ -49,11 +48,6 @@ impl Terms {
         self.last = index;
     }
 
-    /// Takes in the terms of repaired entries.
-    pub(super) fn correct(&mut self, found: &[(Index, Term)]) {
-        correct_terms(&mut self.runs, found);
-    }
-
     /// Removes the entries from `from` on.
     pub(super) fn truncate(&mut self, from: Index) {
         self.runs.retain(|(first, _)| *first < from);
@@ -96,18 +90,6 @@ mod tests {
             1 => (0..40u64).prop_map(Op::Truncate),
             1 => (0..40u64).prop_map(Op::Compact),
         ]
-    }
-
-    #[test]
-    fn terms_that_began_in_unreadable_entries_are_known_after_their_repair() {
-        let runs =
-            |runs: &[(u64, u64)]| runs.iter().map(|run| (Index(run.0), Term(run.1))).collect::<Vec<_>>();
-        // Entries 20 to 29 could not be read.
-        let mut terms = Terms::new(Index(11), Term(1), Index(50), runs(&[(11, 2), (30, 5), (40, 6)]));
-        for _ in 0..2 {
-            terms.correct(&runs(&[(20, 2), (22, 3), (27, 5)]));
-            assert_eq!(terms.runs, runs(&[(11, 2), (22, 3), (27, 5), (40, 6)]));
-        }
     }
 
     proptest! {

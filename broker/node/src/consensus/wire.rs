@@ -57,6 +57,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         wanted: None,
         lent: Vec::new(),
         lacks: 0,
+        repair: None,
         // The node knows.
         voters_index: 0,
         // The store adds it.

@@ -302,7 +302,7 @@ impl LeaderView<'_> {
             return Step::Stay;
         }
         let is_unfit = shard.demotion.gives_up_leadership() || shard.unfit.contains(&self.node_of(here));
-        if (!live.is_complete(here) || live.awaits_hidden_batches)
+        if !live.is_complete(here)
             && let Some(next) = self.successor()
         {
             return Step::HandOver(next);

@@ -35,19 +35,9 @@ impl Partition {
             LogEvent::Tier(event) => self.tier_event(now, *event, disk, shard),
             LogEvent::Missing { range, asked } => self.request_clean_range(range, &asked, shard),
             LogEvent::CleanRead { to, range } => self.send_clean_range(to, range, shard),
-            LogEvent::Damaged { first, last, without } => {
-                self.ask_for_entries((first, last), &without, shard);
-            }
-            LogEvent::RepairRead { to, first, entries } => {
-                self.send_repair_entries(to, first, &entries, shard)
-            }
-            LogEvent::Repaired(terms) => self.with_live(|live| live.replica.correct_terms(&terms)),
-            LogEvent::ProducersRepaired(frames) => {
-                self.with_live(|live| {
-                    frames.into_iter().for_each(|frame| live.producers.fold_repaired(frame))
-                });
-                shard.dirty.insert(self.id);
-            }
+            LogEvent::RepairMessage { to, message } => self.send_to(to, peer::Class::Bulk, *message, shard),
+            LogEvent::Reopen => self.reopen_for_repair(shard),
+            LogEvent::Irreparable(is_irreparable) => self.request_replacement(is_irreparable),
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
             LogEvent::Room(has_room) => {
                 self.with_live(|live| live.full_disks.note(live.replica.id(), has_room));

@@ -30,7 +30,16 @@ impl Partition {
         let home = self.placement.nodes.get(&sender).copied();
         let is_known = home.map_or(id == PartitionId::CONTROL, |home| home == from);
         let is_meant = self.placement.here == ReplicaId(message.to);
-        if !(is_known && is_meant && self.live().is_some() && is_whole(&message)) {
+        if !(is_known && is_meant && is_whole(&message)) {
+            return Ok(());
+        }
+        // Even a replica that does not take part in Raft may have the last intact copy of an entry.
+        if message.wanted.is_some() || !message.lent.is_empty() || message.lacks > 0 {
+            shard.outputs.push_back(Output::RepairMessage(id, message));
+            return Ok(());
+        }
+        if self.live().is_none() {
+            self.receive_in_quarantine(&message, shard);
             return Ok(());
         }
         if self.receive_without_raft(&mut message, home.is_some(), shard) {
@@ -84,13 +93,7 @@ impl Partition {
         shard: &mut ShardState,
     ) -> bool {
         let sender = ReplicaId(message.from);
-        if let Some(wanted) = &message.wanted {
-            self.read_for_repair(sender, wanted, shard);
-        } else if !message.lent.is_empty() {
-            self.take_repair_entries(std::mem::take(&mut message.lent), shard);
-        } else if message.lacks > 0 {
-            shard.outputs.push_back(Output::RepairMissing(self.id, sender));
-        } else if let Some(range) = message.clean_range.take() {
+        if let Some(range) = message.clean_range.take() {
             self.receive_clean_range(sender, *range, shard);
         } else if message.written == 0 {
             return false;

@@ -130,9 +130,6 @@ impl Partition {
     ) -> Result<Option<AppendedBatch>, Refusal> {
         let bytes = entry_bytes(batch.bytes.len());
         let live = self.writable()?;
-        if live.awaits_hidden_batches && batch.header.has_producer() {
-            return Err(Refusal::LeaderNotReady);
-        }
         self.check_not_importing(shard)?;
         self.check_batch(now, batch)?;
         match live.repeated(self.id, &batch.header) {
@@ -200,6 +197,9 @@ impl Partition {
     pub(super) fn writable(&self) -> Result<&OpenReplica, Refusal> {
         match &self.state {
             ReplicaState::Opening => Err(Refusal::LeaderNotReady),
+            ReplicaState::Quarantined(report) => {
+                Err(Refusal::NotLeader { leader: None, address: None, epoch: report.term.0 as i32 })
+            }
             ReplicaState::Closed { why } => Err(Refusal::PartitionClosed { why: why.to_string() }),
             ReplicaState::OpenReplica(live) if !live.replica.is_leader() => {
                 Err(not_leader(live, &self.placement))

@@ -1,35 +1,31 @@
-//! Damaged entries: asks other replicas for them, and sends them to others. Also compares logs.
+//! The state machine's part in repairs: it routes their messages, and keeps a damaged replica out of Raft (ADR 73). The shard
+//! does the rest.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use caudal_broker_base::ids::{Index, NodeId, Offset, ReplicaId, Term};
-use caudal_broker_log::{Entry, Kind};
-use caudal_proto::batch::Header;
+use caudal_broker_base::ids::{Index, ReplicaId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Condition, ReplicaReport};
 use caudal_proto::peer;
 
-use super::{Partition, new_message};
-use crate::consensus::{Follower, Replica};
-use crate::event::Output;
+use super::{Partition, ReplicaState, new_message, status};
+use crate::consensus::{Follower, Replica, election_call, reject_pre_vote};
+use crate::event::{Output, ReplicaStart};
 use crate::shard_state::ShardState;
 
-/// Whether another replica may have committed entries that are damaged here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Elsewhere {
-    /// A replica has them, or may have them and is down; or there is no other replica.
-    Perhaps,
-    /// A replica has not reported yet.
-    Unsaid,
-    /// All other replicas lack them too.
-    Nowhere,
+/// The other replicas of a partition, which a repair can ask.
+#[derive(Debug, Clone, Default)]
+pub struct RepairPeers {
+    pub up: Vec<ReplicaId>,
+    pub is_any_down: bool,
+    /// Until the catalog has caught up, there may be replicas that are not known here.
+    pub is_current: bool,
 }
 
-/// Whether a follower has entries; the range includes both ends. `kept` is the index up to which it and the leader have stored
-/// the current voters: after that, these entries might include a change of voters that one of them still needs.
-fn has_them(follower: &Follower, kept: Index, (first, last): (Index, Index)) -> Elsewhere {
-    match follower.matched {
-        matched if matched >= first => Elsewhere::Perhaps,
-        matched if follower.active && matched > Index(0) && kept >= last => Elsewhere::Nowhere,
-        _ => Elsewhere::Unsaid,
+impl RepairPeers {
+    /// Whether `up` has all of them.
+    pub fn is_complete(&self) -> bool {
+        self.is_current && !self.is_any_down
     }
 }
 
@@ -54,136 +50,83 @@ pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) 
 }
 
 impl Partition {
-    pub(crate) fn set_awaits_hidden_batches(&mut self, awaits: bool) {
-        if let Some(live) = self.live_mut() {
-            // A sole replica cannot expect a repair.
-            live.awaits_hidden_batches = awaits && !live.replica.is_alone();
+    pub(crate) fn repair_peers(&self, shard: &ShardState) -> RepairPeers {
+        // A broker has only one log of a partition: that of its newest replica.
+        let mut newest = BTreeMap::new();
+        for (replica, node) in &self.placement.nodes {
+            newest.insert(*node, *replica);
         }
-    }
-
-    /// Asks another replica for damaged entries: the first one that is up and not known to lack them.
-    pub(super) fn ask_for_entries(
-        &mut self,
-        (first, last): (Index, Index),
-        without: &[ReplicaId],
-        shard: &mut ShardState,
-    ) {
-        let may_have = |(replica, node): &(&ReplicaId, &NodeId)| {
-            **replica != self.placement.here && !shard.down.contains(node) && !without.contains(replica)
-        };
-        let next = self.placement.nodes.iter().find(may_have).map(|(replica, node)| (*replica, *node));
-        if let Some((to, node)) = next {
-            let wanted = Some(peer::Entries { first: first.0, last: last.0 });
-            let message = peer::Message { wanted, ..new_message(self.id, self.placement.here, to) };
-            shard.send(node, peer::Class::Bulk, message);
+        let here = self.placement.nodes.get(&self.placement.here);
+        let mut peers = RepairPeers { up: Vec::new(), is_any_down: false, is_current: shard.is_caught_up };
+        for (node, replica) in newest {
+            if shard.down.contains(&node) {
+                peers.is_any_down = true;
+            } else if Some(&node) != here {
+                peers.up.push(replica);
+            }
         }
-        shard.outputs.push_back(Output::RepairAsked(self.id, next.map(|(replica, _)| replica)));
+        peers
     }
 
-    /// Whether another replica may have these entries; the range includes both ends. Only a leader can know that none has them.
-    pub(crate) fn elsewhere(&self, run: (Index, Index), down: &BTreeSet<NodeId>) -> Elsewhere {
-        let leads = self.live().filter(|live| live.replica.is_ready_leader() && !self.id.topic.holds_state());
-        let Some(live) = leads else { return Elsewhere::Perhaps };
-        let followers = live.replica.followers();
-        let placed = self.placement.nodes.iter().filter(|(replica, _)| **replica != self.placement.here);
-        // Raft may not know a replica of the placement yet, or not any more.
-        let unknown = placed.filter_map(|(replica, node)| {
-            let is_known = followers.iter().any(|follower| follower.replica == *replica);
-            let unsaid = (!is_known).then_some(Elsewhere::Unsaid);
-            if down.contains(node) { Some(Elsewhere::Perhaps) } else { unsaid }
-        });
-        let kept = live.voter_changes.kept_up_to(&live.replica);
-        let known = followers
-            .iter()
-            .map(|follower| has_them(follower, live.voter_changes.kept_by(follower.replica).min(kept), run));
-        known.chain(unknown).min().unwrap_or(Elsewhere::Perhaps)
-    }
-
-    /// Another replica has lost entries: reads those that are committed here.
-    pub(super) fn read_for_repair(&mut self, to: ReplicaId, wanted: &peer::Entries, shard: &mut ShardState) {
-        let Some(live) = self.live() else { return };
-        let committed = live.replica.commit().min(live.write_progress.here());
-        let (first, last) = (Index(wanted.first), Index(wanted.last).min(committed));
-        if first >= live.replica.first_index() && first <= last {
-            shard.outputs.push_back(Output::ReadForRepair { partition: self.id, to, first, last });
-        } else if first < live.replica.first_index() || first > live.replica.last_index() {
-            self.send_repair_entries(to, first, &[], shard);
-        }
-        // After a start this replica may have them without knowing yet that they are committed: it is asked again.
-    }
-
-    /// Sends entries to another replica, or says that they are not here.
-    pub(super) fn send_repair_entries(
+    /// Addresses and sends a message that does not come from Raft.
+    pub(super) fn send_to(
         &self,
         to: ReplicaId,
-        first: Index,
-        entries: &[Entry],
+        class: peer::Class,
+        message: peer::Message,
         shard: &mut ShardState,
     ) {
         if let Some(node) = self.placement.nodes.get(&to) {
-            let lent = entries.iter().map(entry_to_peer).collect();
-            let lacks = if entries.is_empty() { first.0 } else { 0 };
-            let message = peer::Message { lent, lacks, ..new_message(self.id, self.placement.here, to) };
-            shard.send(*node, peer::Class::Bulk, message);
+            let peer::Message { topic_id, partition, from, to, .. } =
+                new_message(self.id, self.placement.here, to);
+            shard.send(*node, class, peer::Message { topic_id, partition, from, to, ..message });
         }
     }
 
-    /// Takes entries from another replica. The log checks them: they must fit between their neighbours.
-    pub(super) fn take_repair_entries(&self, lent: Vec<peer::LentEntry>, shard: &mut ShardState) {
-        let entries: Vec<Entry> = lent.into_iter().map_while(entry_from_peer).collect();
-        shard.outputs.push_back(Output::RepairEntries { partition: self.id, entries });
+    /// Called instead of [`Partition::start`] if the log is quarantined.
+    pub(crate) fn quarantine(&mut self, replica_start: &ReplicaStart, shard: &mut ShardState) {
+        let report =
+            ReplicaReport { condition: Condition::Damaged, ..status::without_its_end(replica_start) };
+        self.state = ReplicaState::Quarantined(Box::new(report));
+        self.idle_timer.wake();
+        self.publish(shard);
     }
-}
 
-fn entry_to_peer(entry: &Entry) -> peer::LentEntry {
-    peer::LentEntry {
-        index: entry.index.0,
-        term: entry.term.0,
-        kind: entry.kind as u32,
-        base_offset: entry.base_offset.0,
-        count: entry.count,
-        max_timestamp: entry.max_timestamp,
-        append_time: entry.append_time,
-        payload: entry.payload.clone(),
+    /// The controller replaces a replica that reports a lost end, once the others have a leader.
+    pub(super) fn request_replacement(&mut self, is_requested: bool) {
+        if let ReplicaState::Quarantined(report) = &mut self.state {
+            report.condition = if is_requested { Condition::LostEnd } else { Condition::Damaged };
+        }
     }
-}
 
-/// The entry; `None` if a batch has been changed, or the kind is not known.
-fn entry_from_peer(lent: peer::LentEntry) -> Option<Entry> {
-    let kind = Kind::from_byte(u8::try_from(lent.kind).ok()?)?;
-    let whole = || Header::parse(&lent.payload).is_ok_and(|header| header.matches(&lent.payload).is_ok());
-    let fits = match kind {
-        Kind::Batch => lent.count > 0 && whole(),
-        _ => lent.count == 0,
-    };
-    fits.then(|| Entry {
-        index: Index(lent.index),
-        term: Term(lent.term),
-        kind,
-        base_offset: Offset(lent.base_offset),
-        count: lent.count,
-        max_timestamp: lent.max_timestamp,
-        append_time: lent.append_time,
-        payload: lent.payload.clone(),
-    })
-}
+    /// A quarantined replica ignores Raft, except that it reports the end of its log. A replica with a doubtful tail needs that.
+    pub(super) fn receive_in_quarantine(&self, message: &peer::Message, shard: &mut ShardState) {
+        if let ReplicaState::Quarantined(report) = &self.state
+            && let Some(response) = reject_pre_vote(message, (report.last_term, report.last_index))
+        {
+            self.send_to(ReplicaId(message.from), peer::Class::Control, response, shard);
+        }
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// Stops the replica, and opens it again from its disk. The followers of a leader need not wait for an election timeout.
+    pub(super) fn reopen_for_repair(&mut self, shard: &mut ShardState) {
+        if let Some(live) = self.live() {
+            let voters = live.followers().into_iter().filter(|follower| follower.voter && follower.active);
+            if let Some(next) = voters.max_by_key(|follower| follower.matched) {
+                self.send_to(next.replica, peer::Class::Control, election_call(live.replica.term()), shard);
+            }
+        }
+        self.end(&Refusal::UnknownOutcome, shard);
+        self.incarnation = 0;
+        shard.outputs.push_back(Output::Reopen { partition: self.id });
+    }
 
-    #[test]
-    fn a_replica_says_that_it_lacks_entries_when_it_answers_and_knows_the_voters() {
-        let said = |matched: u64, active: bool, kept: u64| {
-            let (replica, matched) = (ReplicaId(7), Index(matched));
-            let follower = Follower { replica, voter: false, matched, active, waits_for_snapshot: false };
-            has_them(&follower, Index(kept), (Index(31), Index(40)))
-        };
-        assert_eq!(said(30, true, 40), Elsewhere::Nowhere);
-        assert_eq!(said(31, true, 40), Elsewhere::Perhaps, "it has the first");
-        assert_eq!(said(31, false, 0), Elsewhere::Perhaps, "it had the first");
-        assert_eq!(said(30, true, 39), Elsewhere::Unsaid, "the last may change the voters");
-        assert_eq!(said(30, false, 40), Elsewhere::Unsaid, "it does not answer");
-        assert_eq!(said(0, true, 40), Elsewhere::Unsaid, "it has not answered yet");
+    /// The tail is certain again once the replica has synced everything that a leader had committed after it opened.
+    pub(super) fn end_doubt_if_caught_up(&mut self, shard: &mut ShardState) {
+        let ReplicaState::OpenReplica(live) = &mut self.state else { return };
+        if live.replica.has_doubtful_tail() && live.high_watermark.is_current() {
+            live.replica.set_doubtful_tail(false);
+            shard.outputs.push_back(Output::TailConfirmed(self.id));
+        }
     }
 }

@@ -78,7 +78,7 @@ impl OpenReplica {
     }
 }
 
-fn producer_to_peer(frame: &ProducerFrame) -> peer::ProducerBatch {
+pub fn producer_to_peer(frame: &ProducerFrame) -> peer::ProducerBatch {
     peer::ProducerBatch {
         producer_id: frame.producer_id,
         epoch: i32::from(frame.epoch),

@@ -46,9 +46,14 @@ impl Partition {
             log_start,
             replicas,
             closed: None,
+            quarantined: false,
         };
         match &mut self.state {
             ReplicaState::Opening => return None,
+            ReplicaState::Quarantined(report) => {
+                view.quarantined = true;
+                view.epoch = report.term;
+            }
             ReplicaState::Closed { why } => {
                 view.closed = Some(Arc::clone(why));
                 if let Some(left) = self.left.as_ref().filter(|left| left.condition == Condition::LostEnd) {
@@ -104,6 +109,7 @@ impl Partition {
     pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         match &self.state {
             ReplicaState::Opening => None,
+            ReplicaState::Quarantined(report) => Some(ReplicaReport::clone(report)),
             // A second recovery would discard the surviving log.
             ReplicaState::Closed { why } if why.starts_with(crate::AWAITS_ADOPTION) => None,
             ReplicaState::Closed { .. } => Some(match &self.left {
@@ -118,7 +124,11 @@ impl Partition {
                 let stranded = !replica.is_leader() && replica.leader().is_none_or(is_gone);
                 stranded.then(|| ReplicaReport {
                     replica: replica.id(),
-                    condition: Condition::Whole,
+                    condition: if replica.has_doubtful_tail() {
+                        Condition::Damaged
+                    } else {
+                        Condition::Whole
+                    },
                     term: replica.term(),
                     last_index: replica.last_index(),
                     last_term: replica.last_term(),
@@ -164,7 +174,7 @@ impl Partition {
     pub(crate) fn count(&self, ticks: u64, stats: &mut ShardStats) {
         let live = match &self.state {
             ReplicaState::Opening => return stats.opening += 1,
-            ReplicaState::Closed { .. } => return stats.closed += 1,
+            ReplicaState::Quarantined(_) | ReplicaState::Closed { .. } => return stats.closed += 1,
             ReplicaState::OpenReplica(live) => live,
         };
         stats.live += 1;

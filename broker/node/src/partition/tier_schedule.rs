@@ -19,7 +19,6 @@ pub(super) struct Situation<'a> {
     pub(super) interval_ms: u64,
     pub(super) epoch: Epoch,
     pub(super) log_start: Offset,
-    pub(super) accepts_loss: bool,
     /// Local retention would delete the sealed segments below this offset if they were uploaded.
     pub(super) wanted_to: Offset,
     /// The producer of the oldest open transaction, and when it began, in ms since the epoch.
@@ -145,7 +144,7 @@ impl TierSchedule {
         if self.proposed.is_some() || self.deferred.is_some() {
             return None;
         }
-        let Situation { now, progress, epoch, log_start, accepts_loss, .. } = *situation;
+        let Situation { now, progress, epoch, log_start, .. } = *situation;
         let (deletion, search, upload) =
             (self.deletion(situation), self.search(situation), self.upload(situation));
         let due = [
@@ -165,7 +164,6 @@ impl TierSchedule {
             epoch,
             head: progress.head,
             log_start,
-            accepts_loss,
             lists_first: !self.has_uploaded || self.uploads.error.is_some(),
             work,
         })

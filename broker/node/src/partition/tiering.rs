@@ -119,15 +119,7 @@ impl Partition {
         let (applied, mut checks) = (live.replica.applied(), live.remote_checks.as_deref_mut());
         let next_check = |checks: &mut RemoteChecks| {
             let (work, head) = (checks.next(now, unchecked_to, applied)?, progress.head);
-            Some(TierJob {
-                leadership,
-                epoch,
-                head,
-                log_start,
-                accepts_loss: false,
-                lists_first: false,
-                work,
-            })
+            Some(TierJob { leadership, epoch, head, log_start, lists_first: false, work })
         };
         // Checks and the leader's jobs take turns.
         let may_check = may_begin && may_delete;
@@ -141,7 +133,6 @@ impl Partition {
                 interval_ms: conditions.upload_interval_ms,
                 epoch,
                 log_start,
-                accepts_loss: !self.placement.nodes.values().any(|node| shard.down.contains(node)),
                 wanted_to: evictable(progress.stable.min(sealed_end)).unwrap_or_default(),
                 open_transaction: live.producers.oldest_open_producer().zip(live.producers.oldest_open_ms()),
             };
@@ -174,14 +165,11 @@ impl Partition {
         let mut followers = live.followers();
         followers.retain(|follower| {
             let is_up = placement.nodes.get(&follower.replica).is_some_and(|node| !shard.down.contains(node));
-            is_up && !live.full_disks.is_full(follower.replica)
+            // A follower that waits for a damaged entry can start a new log after it, once the leader has evicted that file.
+            is_up && !live.full_disks.is_full(follower.replica) && !live.replica.is_blocked(follower.replica)
         });
         let Some(schedule) = &mut live.tier_schedule else { return };
         schedule.eviction_hold.observe(now.mono_ms, &followers);
-        // No follower can copy a lost record. It can only start a new log after it, once the leader has evicted that file.
-        if progress.has_lost_records {
-            return;
-        }
         if let Some((wanted, applied)) = order.evict {
             let allowed = schedule.eviction_hold.limit(&progress.files, wanted);
             order.evict = (allowed > first_on_disk(progress)).then_some((allowed, applied));

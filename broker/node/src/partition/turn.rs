@@ -104,6 +104,7 @@ impl Partition {
             elections.look(self.id, &mut live.last_seen, &live.replica, &self.placement, down);
         }
         self.publish(shard);
+        self.end_doubt_if_caught_up(shard);
         if let Some(live) = self.live_mut().filter(|_| !drained.confirmed.is_empty()) {
             live.waiters.confirmed(&drained.confirmed, shard);
         }

@@ -3,6 +3,8 @@
 //! Records are requested by rising offset, about a megabyte at a time. They are written to new clean files, which the next run
 //! of the cleaner treats as dirty. Readers wait meanwhile, and get an error only when every responding replica was asked.
 
+use std::collections::BTreeSet;
+
 use caudal_broker_base::ids::{Offset, PartitionId, ReplicaId};
 use caudal_broker_log::{
     CleanError, CleanPlan, CleanProgress, CleanWriter, OffsetRange, ReadError, Reader, pack_batches,
@@ -25,6 +27,8 @@ pub(super) struct Fetch {
     writer: Option<Box<CleanWriter>>,
     /// The replicas that were asked for the writer's position; the last one may still respond.
     asked: Vec<ReplicaId>,
+    /// Those that have responded without it.
+    lacking: BTreeSet<ReplicaId>,
     /// The lowest offset at which one of them has records again.
     lacking_to: Offset,
     since: u64,
@@ -144,6 +148,7 @@ impl Shard {
             next: range.last.plus(1),
             writer: Some(Box::new(open.log.clean_writer(range.first, plan))),
             asked: Vec::new(),
+            lacking: BTreeSet::new(),
             lacking_to: range.last.plus(1),
             since: self.ticks,
             installed: 0,
@@ -178,16 +183,23 @@ impl Shard {
         }
         let lost = OffsetRange { first, last: Offset(fetch.lacking_to.0 - 1) };
         fetch.next = first;
-        self.give_up_missing(partition, lost);
+        let lacking = std::mem::take(&mut fetch.lacking);
+        let peers = self.node.repair_peers(partition);
+        let is_alone = self.logs.get(&partition).is_some_and(|open| open.meta.is_alone());
+        let all_lack = peers.is_complete() && peers.up.iter().all(|replica| lacking.contains(replica));
+        self.give_up_missing(partition, lost, is_alone || all_lack);
         self.store(now, partition, peer::CleanRange { next: first.0, ..Default::default() }, true);
     }
 
-    pub(super) fn give_up_missing(&mut self, partition: PartitionId, range: OffsetRange) {
-        let Some(open) = self.logs.get(&partition).filter(|open| open.log.give_up_missing(range)) else {
+    pub(super) fn give_up_missing(&mut self, partition: PartitionId, range: OffsetRange, is_confirmed: bool) {
+        let Some(open) =
+            self.logs.get(&partition).filter(|open| open.log.give_up_missing(range, is_confirmed))
+        else {
             return;
         };
         let place = format!("{}:{}", open.topic, partition.partition);
-        tracing::error!(partition = %place, first = %range.first, last = %range.last, "compacted records are damaged or missing, and no reachable replica has a copy: reads of them are rejected");
+        let effect = if is_confirmed { "reads of them are rejected" } else { "consumers wait for them" };
+        tracing::error!(partition = %place, first = %range.first, last = %range.last, "compacted records are damaged or missing, and no reachable replica has a copy: {effect}");
         self.effects.push_back(ShardEffect::Mended { partition });
     }
 
@@ -208,6 +220,7 @@ impl Shard {
             let is_last = range.next == fetch.next.0;
             return self.store(now, partition, range, is_last);
         }
+        fetch.lacking.insert(from);
         fetch.lacking_to = fetch.lacking_to.min(Offset(range.next));
         if fetch.asked.last() == Some(&from) {
             self.request_next(now, partition);
@@ -236,6 +249,7 @@ impl Shard {
                 let is_unchanged = installed == writer.installed();
                 (fetch.writer, fetch.lacking_to) = (Some(writer), fetch.next);
                 fetch.asked.clear();
+                fetch.lacking.clear();
                 self.request_next(now, partition);
                 is_unchanged
             }

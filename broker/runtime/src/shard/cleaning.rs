@@ -117,9 +117,8 @@ impl Shard {
             }
         }
         let progress = open.clean_progress(now);
-        if self.node.probe(partition).is_none() {
-            // A replica that does not take part gets no records.
-            progress.missing.iter().for_each(|range| self.give_up_missing(partition, *range));
+        if self.is_closed_sole_replica(partition) {
+            progress.missing.iter().for_each(|range| self.give_up_missing(partition, *range, true));
         }
         self.log_event(now, partition, LogEvent::Cleaning(Box::new(progress)));
     }

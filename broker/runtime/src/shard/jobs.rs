@@ -60,6 +60,13 @@ impl Shard {
             || self.jobs.running.iter().any(|(_, running)| *running == partition)
     }
 
+    pub(super) fn has_job_of(&self, wanted: Owner) -> bool {
+        let in_round = self.in_flight.iter().flat_map(|round| &round.jobs);
+        self.owners.contains(&wanted)
+            || in_round.chain(&self.jobs.waiting).any(|(owner, _)| *owner == wanted)
+            || self.jobs.running.iter().any(|(owner, _)| *owner == wanted)
+    }
+
     /// Handles the results of the jobs from [`Shard::take_jobs`], in their order.
     ///
     /// # Errors
@@ -76,8 +83,8 @@ impl Shard {
                 Owner::Create(partition, replica) => self.create_done(now, partition, replica, result),
                 Owner::Snapshot(partition) => self.snapshot_done(now, partition, result),
                 Owner::Restart(partition) => self.restart_job_done(partition, result),
-                Owner::Install(partition, sequence) => self.installed(now, partition, sequence, result),
-                Owner::Nobody => {}
+                Owner::Install(partition, number) => self.repair_job_done(now, partition, number, result),
+                Owner::Unfinished(_) | Owner::Nobody => {}
             }
         }
         self.recover_waiting_logs(now);

@@ -116,6 +116,7 @@ impl Shard {
     }
 
     pub(super) fn open_failed(&mut self, now: Now, partition: PartitionId, error: &OpenError) {
+        self.repairs.remove(&partition);
         let why = error.to_string();
         let event = match error {
             OpenError::Missing { durable, .. }
@@ -147,9 +148,14 @@ impl Shard {
 
     /// Opens a log from the disk while the broker runs.
     pub(super) fn open_again(&mut self, now: Now, partition: PartitionId, meta: PartitionMeta) {
+        let is_for_repair = self.repairs.is_reopening(&partition);
         self.open_by(Log::open, now, partition, meta);
         if let Some(open) = self.logs.get_mut(&partition) {
             open.log.note_reopened();
+        }
+        if is_for_repair {
+            // Requests may wait for a repair of the previous log.
+            self.effects.push_back(ShardEffect::Mended { partition });
         }
     }
 
@@ -190,6 +196,7 @@ impl Shard {
         if meta.guarded && meta.marked_term > 0 {
             tracing::warn!(%partition, %topic, "unsynced records may have been lost on this broker: the next leader may skip offsets");
         }
+        self.quarantine_if_damaged(partition, &mut meta, &mut recovered);
         recovered.log.set_config(log_config_of(partition, &config));
         recovered.log.use_journal(!config.is_paced());
         let mut replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
@@ -199,7 +206,6 @@ impl Shard {
         // The only replica waits for its disk: the missing end may become readable again.
         let may_come_back = recovered.unread_end && meta.is_alone();
         let log = recovered.log;
-        log.note_holes(&recovered.holes);
         // Readers may still have the high watermark of the replica that ran before.
         let tail = UncommittedTail::new(Offset(if meta.guarded { 0 } else { i64::MAX }));
         self.effects.push_back(ShardEffect::Opened {
@@ -241,11 +247,11 @@ impl Shard {
         self.tell_damage(partition);
     }
 
-    /// Opens a log again after the partition's state machine has panicked, or has found entries lost.
+    /// Opens a log again after the partition's state machine has panicked or has found entries lost, or for a repair.
     pub(super) fn reopen(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.take_open(&partition) else { return };
         drop((open.tail, open.log));
-        self.repairs.remove(&partition);
+        self.repairs.cancel(&partition);
         self.logs.set(partition, LogState::Reopening(Box::new(open.meta)));
         self.finish_reopening(now, partition);
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+use caudal_broker_base::mark;
 use caudal_broker_log::{Entry, Fatal, Job, MetaChange, MetaField, PartitionMeta, Voters};
 use caudal_broker_node::{Effect, LogEvent, Now, Output};
 use caudal_display::duration::show_duration;
@@ -28,12 +29,8 @@ impl Shard {
             Output::Read { partition, incarnation, from, to, can_wait } => {
                 self.read(partition, from, to, Work::CatchUp { incarnation, can_wait });
             }
-            Output::ReadForRepair { partition, to, first, last } => {
-                self.read(partition, first, last.next(), Work::ReadForRepair { to });
-            }
-            Output::RepairEntries { partition, entries } => self.take_repair_entries(partition, entries),
-            Output::RepairAsked(partition, replica) => self.repair_asked(partition, replica),
-            Output::RepairMissing(partition, replica) => self.repair_missing(now, partition, replica),
+            Output::RepairMessage(partition, message) => self.repair_message(now, partition, *message),
+            Output::TailConfirmed(partition) => self.change(partition, MetaField::DoubtfulTail(false)),
             Output::Clean(partition, output) => self.clean_output(now, partition, output),
             Output::Tier(partition, output) => self.tier_output(now, partition, *output),
             Output::RestartLog { partition, term, vote, snapshot } => {
@@ -131,6 +128,10 @@ impl Shard {
         }
     }
 
+    pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
+        self.read(partition, Index(0), Index(0), work);
+    }
+
     /// Reads entries from `from` up to `to` on another thread.
     fn read(&mut self, partition: PartitionId, from: Index, to: Index, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
@@ -160,6 +161,9 @@ impl Shard {
             self.change(partition, MetaField::HardState { term, vote });
         }
         let Some(open) = self.logs.get_mut(&partition) else { return Ok(()) };
+        if self.repairs.is_reopening(&partition) {
+            return Ok(());
+        }
         if hard_state.is_some() {
             open.meta_round = self.rounds + 1;
         }
@@ -168,6 +172,11 @@ impl Shard {
             // Entries that a later leader truncates are no longer waited for.
             for unsynced in &mut open.unsynced {
                 unsynced.last = unsynced.last.min(first.index.prev());
+            }
+            if !open.log.truncate(first.index, open.meta.can_be_quarantined(partition))? {
+                mark!("quarantine: a truncation finds damage");
+                self.begin_quarantine(now, partition);
+                return Ok(());
             }
         }
         open.log.append(entries)?;

@@ -4,13 +4,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{CleanError, Entry, Reader, Rebuild, Stretch, Uncached};
+use caudal_broker_log::{CleanError, Entry, ProducerFrame, Reader, Rebuild, Stretch, Uncached};
 use caudal_broker_node::{Input, LogEvent};
 
 use caudal_proto::peer;
 
 use super::clean_fetches::{Store, read_range};
-use super::repairs::RepairStep;
+use super::repairs::{Lending, RepairStep};
 use super::{CleanStep, ShardInput};
 use crate::catch_up::WriteCredit;
 use crate::limits::{CATCH_UP_BYTES, MOVE_READS_PER_SECOND, PEER_MESSAGE_BYTES_MAX};
@@ -34,11 +34,11 @@ pub(super) enum Work {
     /// Reads entries for followers that catch up, for this incarnation of the partition.
     CatchUp { incarnation: u64, can_wait: bool },
     /// Reads entries for a replica that has damaged ones.
-    ReadForRepair { to: ReplicaId },
+    Lend { to: ReplicaId, lending: Box<Lending> },
     /// Begins to repair a damaged stretch.
-    Repair { number: u64, stretch: Stretch },
+    Repair { number: u64, stretch: Stretch, producers: Option<Vec<ProducerFrame>> },
     /// Continues a repair with entries of another replica.
-    GoOn { number: u64, rebuild: Box<Rebuild>, entries: Vec<Entry> },
+    GoOn { number: u64, rebuild: Box<Rebuild>, prev: Option<u32>, entries: Vec<Entry> },
     /// Continues a repair without entries that no replica will ever have.
     GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
     /// Reads records of a compacted partition for a replica that lacks them.
@@ -52,7 +52,7 @@ impl LogRead {
     pub fn catch_up_can_wait(&self) -> Option<bool> {
         match self.work {
             Work::CatchUp { can_wait, .. } | Work::ReadClean { can_wait, .. } => Some(can_wait),
-            Work::ReadForRepair { .. }
+            Work::Lend { .. }
             | Work::Repair { .. }
             | Work::GoOn { .. }
             | Work::StoreClean { .. }
@@ -83,13 +83,9 @@ impl LogRead {
                     LogEvent::EntriesRead { incarnation, from, prev, entries },
                 ))
             }
-            Work::ReadForRepair { to: replica } => {
-                let most = PEER_MESSAGE_BYTES_MAX as usize;
-                let entries = attempt(|| reader.entries(from, to, most)).unwrap_or_default();
-                ShardInput::Machine(Input::Log(
-                    partition,
-                    LogEvent::RepairRead { to: replica, first: from, entries },
-                ))
+            Work::Lend { to, lending } => {
+                let message = attempt(|| lending.run(partition, &reader));
+                ShardInput::Repair(RepairStep::Lent { partition, to, message })
             }
             Work::ReadClean { to, range, clean_to, .. } => {
                 let lacks = || peer::CleanRange {
@@ -106,12 +102,12 @@ impl LogRead {
                 let result = attempt(|| Ok::<_, ()>(store.run())).unwrap_or(Err(CleanError::Cancelled));
                 ShardInput::Clean(partition, CleanStep::Stored { number, result })
             }
-            Work::Repair { number, stretch } => {
-                let progress = attempt(|| reader.repair(stretch));
+            Work::Repair { number, stretch, producers } => {
+                let progress = attempt(|| reader.repair(stretch, producers.as_deref()));
                 ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
             }
-            Work::GoOn { number, rebuild, entries } => {
-                let progress = attempt(|| rebuild.go_on(&entries));
+            Work::GoOn { number, rebuild, prev, entries } => {
+                let progress = attempt(|| rebuild.go_on(prev, &entries));
                 ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
             }
             Work::GoOnWithout { number, rebuild, lost } => {

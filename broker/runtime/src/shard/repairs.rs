@@ -3,25 +3,30 @@
 //! 1. the rest of the stretch is searched for readable entries, on another thread;
 //! 2. other replicas are asked, one after the other, for the entries that are missing here;
 //! 3. the segment is built anew beside the old one, on another thread, and checked against the chain value at its end;
-//! 4. a round puts it in the place of the damaged one.
+//! 4. a job puts it in the place of the damaged one.
 //!
-//! Readers wait meanwhile. They get an error only when every replica that answers was asked.
-//!
-//! If no replica can have the entries any more, and new replicas would wait for them for ever, placeholders take their place.
+//! Readers wait meanwhile. They get an error only for records that every replica has confirmed to be lost.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+mod fetching;
+mod later_start;
+mod lending;
+mod quarantine;
+mod reporting;
+mod verdict;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
-use caudal_broker_log::{Built, Entry, Job, JobDone, Log, OffsetRange, Progress, Rebuild, Stretch};
-use caudal_broker_node::{Elsewhere, LogEvent, Now};
+use caudal_broker_base::mark;
+use caudal_broker_log::{Built, Job, JobDone, OffsetRange, Progress, Rebuild, Stretch};
+use caudal_broker_node::{Now, producers_of};
+use caudal_proto::peer;
 
-use super::reading::{LogRead, Work};
+use self::fetching::Fetch;
+pub(super) use self::lending::Lending;
+use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
-use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS};
-
-/// How many ranges of offsets a message lists.
-const RANGES_TOLD: usize = 3;
+use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_RETRY_TICKS};
 
 /// A step of a repair.
 #[derive(Debug)]
@@ -35,80 +40,114 @@ pub enum RepairStep {
         /// The result; `None` if the files cannot be read or written.
         progress: Option<Box<Progress>>,
     },
+    /// The response to another replica has been read; `None` if that failed.
+    Lent { partition: PartitionId, to: ReplicaId, message: Option<Box<peer::Message>> },
+}
+
+/// The repairs of a shard.
+#[derive(Default)]
+pub(super) struct Repairs {
+    running: BTreeMap<PartitionId, (Repair, Waits)>,
+    last_number: u64,
+    /// Logs whose cancelled repair is still writing its file on another thread.
+    cancelled: BTreeSet<PartitionId>,
+    /// Logs that are about to be opened again, with the damaged entries for which they will then be quarantined.
+    reopening: BTreeMap<PartitionId, Vec<Index>>,
+    /// Quarantined logs whose replacement has been requested.
+    irreparable: BTreeSet<PartitionId>,
+    /// The replicas for which a response is being read.
+    lending: BTreeSet<(PartitionId, ReplicaId)>,
+    /// The last reported description of each log's damage.
+    reported: BTreeMap<PartitionId, String>,
+    /// Records that were lost on all replicas while this process ran.
+    losses: BTreeMap<PartitionId, Vec<OffsetRange>>,
 }
 
 /// A repair under way.
-pub(super) struct Repair {
+struct Repair {
     number: u64,
     stretch: Stretch,
-    /// What the repair waits for.
-    waits: Waits,
-    /// Whether placeholders replace entries that no replica has.
-    gives_up: bool,
+    /// How many earlier attempts built a wrong file. Each attempt asks another replica first.
+    attempt: usize,
+    /// Set if the stretch begins at another replica's log start.
+    start: Option<Box<peer::Snapshot>>,
 }
 
+/// What a repair waits for.
 enum Waits {
     /// Work on another thread.
     Work,
     /// Entries of another replica.
-    Entries(Asking),
-    /// The round that installs the new segment.
+    Entries(Fetch),
+    /// The job that writes the producers before an adopted start.
+    Producers(Built),
+    /// The job that installs the new segment.
     Place(Built),
 }
 
-struct Asking {
-    rebuild: Box<Rebuild>,
-    /// The missing entries, both ends included.
-    run: (Index, Index),
-    asked: Option<ReplicaId>,
-    /// Replicas that do not have the first of them, or did not answer.
-    without: Vec<ReplicaId>,
-    /// Whether one of them did not answer: it may have the entries, for instance if its broker has just started.
-    silent: bool,
-    since: u64,
+impl Repairs {
+    /// Called when a log is closed to be opened again.
+    pub(super) fn cancel(&mut self, partition: &PartitionId) {
+        if let Some((_, Waits::Work)) = self.running.remove(partition) {
+            self.cancelled.insert(*partition);
+        }
+        self.irreparable.remove(partition);
+    }
+
+    /// Called when a log is deleted or replaced, or cannot be opened.
+    pub(super) fn remove(&mut self, partition: &PartitionId) {
+        self.cancel(partition);
+        self.reopening.remove(partition);
+    }
+
+    /// Whether the log's replica has stopped, so that its remaining entries must not be written.
+    pub(super) fn is_reopening(&self, partition: &PartitionId) -> bool {
+        self.reopening.contains_key(partition)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// The repair with this number, unless another one has begun since.
+    fn take(&mut self, partition: PartitionId, number: u64) -> Option<(Repair, Waits)> {
+        self.running.get(&partition).filter(|(repair, _)| repair.number == number)?;
+        self.running.remove(&partition)
+    }
 }
 
 impl Shard {
-    /// Called once a second: begins waiting repairs, and gives up on replicas that do not answer.
+    /// Called once a second: begins waiting repairs, and goes on without replicas that do not respond.
     pub(super) fn look_for_damage(&mut self, now: Now) {
-        let late = self.repairs.iter().filter_map(|(partition, repair)| match &repair.waits {
-            Waits::Entries(asking) if asking.since + REPAIR_ANSWER_TICKS <= self.ticks => {
-                Some((*partition, asking.asked?))
+        let mut all: BTreeSet<PartitionId> =
+            self.repairs.reported.keys().chain(self.repairs.running.keys()).copied().collect();
+        for (partition, open) in self.logs.iter() {
+            if open.log.is_damaged() || open.log.has_damaged_clean_files() {
+                all.insert(*partition);
             }
-            _ => None,
-        });
-        for (partition, replica) in late.collect::<Vec<_>>() {
-            if let Some(Repair { waits: Waits::Entries(asking), .. }) = self.repairs.get_mut(&partition) {
-                asking.silent = true;
-            }
-            self.repair_missing(now, partition, replica);
         }
-        let damaged = self
-            .logs
-            .iter()
-            .filter(|(_, open)| open.log.is_damaged() || open.log.has_damaged_clean_files())
-            .map(|(id, _)| *id);
-        let all: BTreeSet<PartitionId> = damaged.chain(self.damage_told.keys().copied()).collect();
         for partition in all {
-            self.begin_repair(partition);
+            match self.repairs.running.get(&partition) {
+                Some((_, Waits::Entries(fetch))) if fetch.due <= self.ticks => self.ask_next(now, partition),
+                Some(_) => {}
+                None => self.begin_repair(partition),
+            }
+            if self.is_deadlocked(partition) {
+                mark!("quarantine: damage keeps a new leader from committing");
+                self.begin_quarantine(now, partition);
+            }
             self.tell_damage(partition);
         }
     }
 
-    /// Reports the damage of a log to its replica, and to operators if it has changed.
-    pub(super) fn tell_damage(&mut self, partition: PartitionId) {
-        let awaits = self.logs.get(&partition).is_some_and(|open| open.log.awaits_hidden_batches());
-        self.node.set_awaits_hidden_batches(partition, awaits);
-        let is_blocked = self.node.is_blocked_by_damage(partition);
-        let text = self.logs.get(&partition).and_then(|open| in_words(&open.log, is_blocked));
-        if self.damage_told.get(&partition) == text.as_ref() {
-            return;
-        }
-        match text.clone() {
-            Some(text) => self.damage_told.insert(partition, text),
-            None => self.damage_told.remove(&partition),
-        };
-        self.effects.push_back(ShardEffect::Damage { partition, text });
+    /// Whether a new leader needs a repair for its first commit, and that commit for the repair.
+    fn is_deadlocked(&self, partition: PartitionId) -> bool {
+        let Some(open) = self.logs.get(&partition) else { return false };
+        open.log.is_damaged()
+            && open.meta.can_be_quarantined(partition)
+            && !self.repairs.running.contains_key(&partition)
+            && self.node.is_blocked_by_damage(partition)
     }
 
     /// Handles a step of a repair.
@@ -119,96 +158,110 @@ impl Shard {
                 self.look_at_cleaning(now, partition);
             }
             RepairStep::Worked { partition, number, progress } => {
-                if let Some(repair) = self.take_repair(partition, number) {
+                self.repairs.cancelled.remove(&partition);
+                if let Some((repair, _)) = self.repairs.take(partition, number) {
                     self.worked(now, partition, repair, progress.map(|progress| *progress));
                 }
             }
+            RepairStep::Lent { partition, to, message } => self.lent(now, partition, to, message),
         }
     }
 
-    /// The repair with this number, unless another one has begun since.
-    fn take_repair(&mut self, partition: PartitionId, number: u64) -> Option<Repair> {
-        let is_this = self.repairs.get(&partition).is_some_and(|repair| repair.number == number);
-        is_this.then(|| self.repairs.remove(&partition)).flatten()
+    pub(super) fn repair_message(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
+        match message.wanted {
+            _ if self.repairs.is_reopening(&partition) => {}
+            Some(wanted) => self.lend(partition, ReplicaId(message.from), wanted),
+            None => self.fetched(now, partition, message),
+        }
     }
 
     /// Begins with the first damaged stretch of a log, unless a repair is under way there.
     fn begin_repair(&mut self, partition: PartitionId) {
-        if self.repairs.contains_key(&partition) {
+        if self.repairs.running.contains_key(&partition) || self.repairs.is_reopening(&partition) {
             return;
         }
+        let is_final = self.is_closed_sole_replica(partition);
         let Some(open) = self.logs.get_mut(&partition) else { return };
-        let Some(committed) = self.node.probe(partition).map(|probe| probe.commit) else {
-            // A replica that does not take part gets no entries.
-            let lost = open.log.give_up_all();
+        let probe = self.node.probe(partition);
+        if probe.is_none() && !open.log.is_quarantined() {
+            let lost = if is_final { open.log.give_up_all() } else { Vec::new() };
             return self.tell_lost(partition, &lost);
-        };
-        let found = open.log.damaged_stretch(committed, self.ticks);
+        }
+        let found = open.log.damaged_stretch(probe.map_or(Index(0), |probe| probe.commit), self.ticks);
         if open.log.has_work() {
             self.touched.insert(partition);
         }
         let Some(stretch) = found else { return };
-        self.next_repair += 1;
-        let repair = Repair { number: self.next_repair, stretch, waits: Waits::Work, gives_up: false };
-        let work = Work::Repair { number: repair.number, stretch };
-        self.repairs.insert(partition, repair);
-        self.work_on(partition, work);
+        // The new file has the same name as that of an earlier attempt.
+        if self.repairs.cancelled.contains(&partition) || self.has_job_of(Owner::Unfinished(partition)) {
+            return;
+        }
+        let number = self.repairs.next_number();
+        self.start_attempt(partition, Repair { number, stretch, attempt: 0, start: None });
         self.tell_damage(partition);
     }
 
-    pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
-        if let Some(open) = self.logs.get(&partition) {
-            let (from, to, reader) = (Index(0), Index(0), open.log.reader());
-            self.effects.push_back(ShardEffect::Read(Box::new(LogRead {
-                partition,
-                from,
-                to,
-                reader,
-                work,
-                move_rate: None,
-                write_credit: Arc::clone(&open.write_credit),
-            })));
+    /// A closed replica is not repaired. If there is no other, it still serves reads, which must not wait.
+    pub(super) fn is_closed_sole_replica(&self, partition: PartitionId) -> bool {
+        if self.node.probe(partition).is_some() || self.repairs.is_reopening(&partition) {
+            return false;
         }
+        let peers = self.node.repair_peers(partition);
+        peers.up.is_empty() && !peers.is_any_down
+    }
+
+    fn start_attempt(&mut self, partition: PartitionId, repair: Repair) {
+        let producers = repair.start.as_deref().and_then(producers_of);
+        self.work_on(partition, Work::Repair { number: repair.number, stretch: repair.stretch, producers });
+        self.repairs.running.insert(partition, (repair, Waits::Work));
     }
 
     fn worked(&mut self, now: Now, partition: PartitionId, repair: Repair, progress: Option<Progress>) {
         let stretch = repair.stretch;
-        let Some(open) = self.logs.get_mut(&partition) else { return };
+        let Some(open) = self.logs.get(&partition) else { return };
         let segment = stretch.sequence();
+        let place = format!("{}:{}", open.topic, partition.partition);
         match progress {
             Some(Progress::Lacks(rebuild, run)) => {
-                let asking = Asking {
-                    rebuild,
-                    run,
-                    asked: None,
-                    without: Vec::new(),
-                    silent: false,
-                    since: self.ticks,
-                };
-                self.repairs.insert(partition, Repair { waits: Waits::Entries(asking), ..repair });
-                self.ask(now, partition);
+                self.begin_fetching(now, partition, repair, Some(rebuild), run)
             }
-            Some(Progress::Built(built)) => {
-                let generation = open.meta.generation;
-                self.repairs.insert(partition, Repair { waits: Waits::Place(built), ..repair });
-                let install = Job::Install { partition, generation, sequence: segment };
-                self.job(Owner::Install(partition, repair.number), install);
-            }
+            Some(Progress::Built(built)) => match &repair.start {
+                Some(start) => {
+                    self.job(Owner::Install(partition, repair.number), open.producers_job(partition, start));
+                    self.repairs.running.insert(partition, (repair, Waits::Producers(built)));
+                }
+                None => self.install(partition, repair, built),
+            },
             Some(Progress::Whole) => {
                 open.log.is_whole(&stretch);
                 self.mended(partition);
             }
+            Some(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
+                mark!("repair: the checksum chain rejects another replica's entries");
+                self.start_attempt(partition, Repair { attempt: repair.attempt + 1, ..repair });
+            }
             Some(Progress::Differs(rebuild)) => {
-                let place = format!("{}:{}", open.topic, partition.partition);
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
-                self.give_up(partition, &stretch, &rebuild, REPAIR_AGAIN_TICKS);
+                self.remove_unfinished(partition, Some(&rebuild));
+                self.begin_fetching(
+                    now,
+                    partition,
+                    repair,
+                    None,
+                    (stretch.last_index(), stretch.last_index()),
+                );
             }
             Some(Progress::Unread(rebuild)) => {
-                let place = format!("{}:{}", open.topic, partition.partition);
-                tracing::error!(partition = %place, segment, "cannot rebuild a segment for which new replicas are waiting: part of it is unreadable, \
+                tracing::error!(partition = %place, segment, "cannot rebuild a segment whose damaged records no other replica has: part of it is unreadable, \
                      or a file with another name has its header; fix the disk or move that file away, then \
                      restart the broker");
-                self.give_up(partition, &stretch, &rebuild, REPAIR_AGAIN_TICKS);
+                if open.meta.can_be_quarantined(partition) {
+                    open.log.put_off(&stretch, self.ticks + REPAIR_AGAIN_TICKS);
+                    self.tell_unavailable(partition, &stretch);
+                } else {
+                    self.give_up(partition, &stretch);
+                }
+                self.remove_unfinished(partition, Some(&rebuild));
             }
             None => {
                 tracing::warn!(%partition, segment, "cannot read or write a damaged segment; the repair will be retried");
@@ -217,111 +270,67 @@ impl Shard {
         }
     }
 
-    /// Asks the next replica that may have the missing entries.
-    fn ask(&mut self, now: Now, partition: PartitionId) {
-        if let Some(Repair { waits: Waits::Entries(asking), .. }) = self.repairs.get(&partition) {
-            let ((first, last), without) = (asking.run, asking.without.clone());
-            self.log_event(now, partition, LogEvent::Damaged { first, last, without });
+    fn begin_fetching(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        repair: Repair,
+        rebuild: Option<Box<Rebuild>>,
+        run: (Index, Index),
+    ) {
+        let fetch = self.new_fetch(now, rebuild, run);
+        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
+        self.ask_next(now, partition);
+    }
+
+    fn install(&mut self, partition: PartitionId, repair: Repair, built: Built) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        if open.log.is_quarantined() {
+            // This may be the active segment, whose frames may get other positions than the journal has.
+            self.gathering.releases.push(partition);
         }
+        let job =
+            Job::Install { partition, generation: open.meta.generation, sequence: repair.stretch.sequence() };
+        self.job(Owner::Install(partition, repair.number), job);
+        self.repairs.running.insert(partition, (repair, Waits::Place(built)));
     }
 
-    /// Takes in which replica was asked; `None` if there is none left to ask.
-    pub(super) fn repair_asked(&mut self, partition: PartitionId, replica: Option<ReplicaId>) {
-        let Some(repair) = self.repairs.get_mut(&partition) else { return };
-        let Waits::Entries(asking) = &mut repair.waits else { return };
-        (asking.asked, asking.since) = (replica, self.ticks);
-        if replica.is_none()
-            && let Some(Repair { number, stretch, waits: Waits::Entries(asking), .. }) =
-                self.repairs.remove(&partition)
-        {
-            self.no_replica_has(partition, (number, stretch), asking);
-        }
-    }
-
-    /// No replica that answers has the entries. If none can have them any more and new replicas wait for them, placeholders
-    /// take their place. Otherwise the new replicas could never become voters.
-    fn no_replica_has(&mut self, partition: PartitionId, (number, stretch): (u64, Stretch), asking: Asking) {
-        let Asking { rebuild, run, silent, .. } = asking;
-        let elsewhere = if silent { Elsewhere::Unsaid } else { self.node.elsewhere(partition, run) };
-        let is_gone = elsewhere == Elsewhere::Nowhere;
-        let Some(open) = self.logs.get(&partition).filter(|_| is_gone) else {
-            let soon = elsewhere == Elsewhere::Unsaid;
-            let pause = if soon { REPAIR_RETRY_TICKS } else { REPAIR_AGAIN_TICKS };
-            return self.give_up(partition, &stretch, &rebuild, pause);
-        };
-        let (lost, range) =
-            (open.log.with_terms(run), open.log.give_up(&stretch, self.ticks + REPAIR_RETRY_TICKS));
-        self.repairs.insert(partition, Repair { number, stretch, waits: Waits::Work, gives_up: true });
-        self.tell_lost(partition, &range);
-        self.work_on(partition, Work::GoOnWithout { number, rebuild, lost });
-    }
-
-    /// A replica does not have the entries, or did not answer: the next one is asked.
-    pub(super) fn repair_missing(&mut self, now: Now, partition: PartitionId, replica: ReplicaId) {
-        if let Some(Repair { waits: Waits::Entries(asking), .. }) = self.repairs.get_mut(&partition)
-            && asking.asked == Some(replica)
-        {
-            asking.without.push(replica);
-            self.ask(now, partition);
-        }
-    }
-
-    /// Takes in entries from another replica.
-    pub(super) fn take_repair_entries(&mut self, partition: PartitionId, entries: Vec<Entry>) {
-        let Some(repair) = self.repairs.get_mut(&partition) else { return };
-        let wanted = |asking: &Asking| entries.first().is_some_and(|entry| entry.index == asking.run.0);
-        match std::mem::replace(&mut repair.waits, Waits::Work) {
-            Waits::Entries(asking) if wanted(&asking) => {
-                let (number, rebuild) = (repair.number, asking.rebuild);
-                self.work_on(partition, Work::GoOn { number, rebuild, entries });
-            }
-            waits => repair.waits = waits,
-        }
-    }
-
-    /// Called when a new segment has taken the place of a damaged one.
-    pub(super) fn installed(&mut self, now: Now, partition: PartitionId, number: u64, done: &JobDone) {
-        let Some(repair) = self.take_repair(partition, number) else { return };
+    pub(super) fn repair_job_done(&mut self, now: Now, partition: PartitionId, number: u64, done: &JobDone) {
+        let Some((repair, waits)) = self.repairs.take(partition, number) else { return };
         let Some(open) = self.logs.get_mut(&partition) else { return };
-        match (done, repair.waits) {
-            (JobDone::Done, Waits::Place(built)) => {
-                let ((first, next), segment) = (repair.stretch.offsets(), repair.stretch.sequence());
-                let terms = built.terms().to_vec();
-                let producers = open.log.installed(&repair.stretch, built);
-                let place = format!("{}:{}", open.topic, partition.partition);
-                match repair.gives_up {
-                    true => {
-                        tracing::warn!(partition = %place, segment, %first, %next, "rebuilt a damaged segment without the records that no replica has")
-                    }
-                    false => {
-                        tracing::info!(partition = %place, segment, %first, %next, "repaired a damaged segment")
-                    }
+        match (done, waits) {
+            (JobDone::Done, Waits::Producers(built)) => self.install(partition, repair, built),
+            (JobDone::Done, Waits::Place(built)) if open.log.reopens_after_repair() => {
+                open.log.index_installed(&repair.stretch, &built);
+                if let Some(start) = &repair.start {
+                    self.record_start(partition, &repair.stretch, start);
                 }
-                self.log_event(now, partition, LogEvent::Repaired(terms));
-                self.log_event(now, partition, LogEvent::ProducersRepaired(producers));
+                self.tell_installed(partition, &repair.stretch, &built.lost);
+                self.reopen_after_round(now, partition);
+            }
+            (JobDone::Done, Waits::Place(built)) => {
+                open.log.installed(&repair.stretch, &built);
+                self.tell_installed(partition, &repair.stretch, &built.lost);
                 self.mended(partition);
             }
             _ => open.log.put_off(&repair.stretch, self.ticks + REPAIR_RETRY_TICKS),
         }
     }
 
-    /// Tries again after a pause, since no replica that answers has the entries.
-    fn give_up(&mut self, partition: PartitionId, stretch: &Stretch, rebuild: &Rebuild, pause: u64) {
-        let files: Vec<_> = rebuild.unfinished().into_iter().collect();
-        if !files.is_empty() {
-            self.job(Owner::Nobody, Job::Remove { partition, files, lasting: false });
+    fn remove_unfinished(&mut self, partition: PartitionId, rebuild: Option<&Rebuild>) {
+        if let Some(file) = rebuild.and_then(Rebuild::unfinished) {
+            self.job(
+                Owner::Unfinished(partition),
+                Job::Remove { partition, files: vec![file], lasting: false },
+            );
         }
-        let Some(open) = self.logs.get_mut(&partition) else { return };
-        let lost = open.log.give_up(stretch, self.ticks + pause);
-        self.tell_lost(partition, &lost);
     }
 
-    fn tell_lost(&mut self, partition: PartitionId, lost: &[OffsetRange]) {
-        let Some(open) = self.logs.get(&partition).filter(|_| !lost.is_empty()) else { return };
-        let place = format!("{}:{}", open.topic, partition.partition);
-        for OffsetRange { first, last } in lost {
-            tracing::error!(partition = %place, %first, %last, "stored records are damaged, and no reachable replica has a copy: reads of them are rejected");
-        }
+    /// The damaged records of a sole voter are lost, unless their file is restored.
+    fn give_up(&mut self, partition: PartitionId, stretch: &Stretch) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let lost = open.log.give_up(stretch, self.ticks + REPAIR_AGAIN_TICKS);
+        self.tell_lost(partition, &lost);
         self.mended(partition);
     }
 
@@ -337,39 +346,5 @@ impl Shard {
     pub(super) fn try_repairs_again(&self) {
         let damaged = self.logs.iter().filter(|(_, open)| open.log.is_damaged());
         damaged.for_each(|(_, open)| open.log.try_repairs_again());
-    }
-}
-
-/// Describes a log's damage and its repair; `None` if there is no damage. `is_blocked` says that it makes the partition unavailable.
-fn in_words(log: &Log, is_blocked: bool) -> Option<String> {
-    if !log.is_damaged() && !log.has_damaged_clean_files() {
-        return None;
-    }
-    let (damaged, lost) = log.reader().damaged_and_lost();
-    Some(if is_blocked {
-        format!(
-            "{} on this disk are damaged, and the partition is unavailable until a majority has them or continues \
-             without them: start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\"",
-            offsets(&damaged)
-        )
-    } else if lost.is_empty() {
-        let damaged = offsets(&damaged);
-        format!("{damaged} on this disk are damaged: fetching them from other replicas while consumers wait")
-    } else {
-        format!(
-            "{} are damaged, and no reachable replica has a copy: reads of them are rejected; the repair is \
-             retried when another broker returns, and every ten minutes",
-            offsets(&lost)
-        )
-    })
-}
-
-fn offsets(ranges: &[OffsetRange]) -> String {
-    let told: Vec<String> =
-        ranges.iter().take(RANGES_TOLD).map(|range| format!("{} to {}", range.first, range.last)).collect();
-    match (told.is_empty(), ranges.len().saturating_sub(RANGES_TOLD)) {
-        (true, _) => "log entries".to_owned(),
-        (false, 0) => format!("offsets {}", told.join(", ")),
-        (false, more) => format!("offsets {} and {more} more ranges", told.join(", ")),
     }
 }

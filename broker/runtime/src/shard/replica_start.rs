@@ -50,6 +50,8 @@ pub(super) fn replica_start(
             MARK_UNKNOWN => 0,
             durable => durable.saturating_sub(recovered.last_index.0),
         },
+        quarantined: recovered.log.is_quarantined(),
+        doubtful_tail: meta.doubtful_tail,
         next_offset: recovered.next_offset,
         clean: None,
     })

@@ -87,7 +87,7 @@ impl TierTask {
     }
 
     fn begin(&self, random: u64, objects: &Objects<'_>) -> Result<ControlFlow<TierDone, Stage>, Failure> {
-        let TierJob { epoch, head: parent, log_start, accepts_loss, work, .. } = self.job;
+        let TierJob { epoch, head: parent, log_start, work, .. } = self.job;
         let head = parent.unwrap_or_default();
         Ok(match work {
             TierWork::Upload { until } => {
@@ -99,7 +99,8 @@ impl TierTask {
                     return Err(Failure::superseded(later, objects));
                 }
                 let max_bytes = UPLOAD_BYTES as usize;
-                let upload = Upload { parent, epoch, random, log_start, until, max_bytes, accepts_loss };
+                let upload =
+                    Upload { parent, epoch, random, log_start, until, max_bytes, accepts_loss: true };
                 let object = match objects.build(&self.reader, &upload) {
                     // A trim was committed while the job waited.
                     Err(Error::Log(ReadError::BelowStart { log_start, .. })) => {

@@ -51,7 +51,8 @@ fn a_missing_clean_file_is_an_error_until_an_operator_accepts_the_loss() {
     }
     (0..3).for_each(|at| cluster.world.start(at));
     let [leader, follower, _] = cluster.roles();
-    cluster.pulses(50);
+    // The first attempt may come before the catalog has confirmed who the replicas are.
+    cluster.pulses(150);
     assert!((0..3).all(|at| cluster.is_damaged(at)));
     let found = cluster.reader(leader).offset_for_time(0, Offset(20)).expect("no repair to wait for");
     assert_eq!(found, Some((Offset(0), 0)), "a search by time does not hide the loss");
@@ -67,6 +68,24 @@ fn a_missing_clean_file_is_an_error_until_an_operator_accepts_the_loss() {
     cluster.until("all replicas have the rest", |cluster| (0..3).all(|at| cluster.has(at, &left)));
     cluster.models.entry(partition()).or_default().records.retain(|offset, _| *offset >= first_left);
     cluster.put("19");
+    cluster.finish();
+}
+
+#[test]
+fn readers_wait_for_clean_records_that_only_a_stopped_broker_has() {
+    let mut cluster = cluster(3, &[]);
+    cluster.put_large(20);
+    cluster.await_cleaning();
+    (0..3).for_each(|at| cluster.stop(at));
+    for at in 0..2 {
+        cluster.world.hosts[at].fs.remove_file(&cluster.clean_files(at, partition())[0]).expect("a file");
+        cluster.world.start(at);
+    }
+    cluster.pulses(200);
+    assert!((0..2).all(|at| cluster.is_damaged(at) && cluster.reader(at).lost_at(Offset(0)).is_none()));
+    cluster.world.start(2);
+    let all: Vec<i64> = (0..20).collect();
+    cluster.until("the records are fetched", |cluster| (0..3).all(|at| cluster.has(at, &all)));
     cluster.finish();
 }
 
@@ -100,7 +119,10 @@ fn a_damaged_segment_that_the_others_have_removed_is_fetched_as_clean_records() 
     cluster.reader(damaged).scrub(0, &(Arc::new(AtOnce) as Arc<dyn Pace>)).expect("a disk that works");
     assert!(cluster.is_damaged(damaged));
     cluster.held.clear();
-    cluster.until("the segment is removed", |cluster| cluster.probe(damaged).first > first);
+    cluster.until("the segment is removed", |cluster| {
+        cluster.world.probe(damaged, partition()).is_some_and(|probe| probe.first > first)
+    });
+    cluster.pulses(30);
     assert!(cluster.counts.fetched > 0 && cluster.offsets(damaged).expect("records").contains(&kept));
     cluster.finish();
 }

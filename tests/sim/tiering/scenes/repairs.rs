@@ -232,7 +232,7 @@ fn without_checks_local_retention_ignores_a_lost_object() {
 }
 
 #[test]
-fn a_follower_skips_an_uploaded_record_that_is_damaged_on_the_other_replicas() {
+fn a_follower_skips_an_uploaded_record_that_its_leader_cannot_repair() {
     let (mut scene, _) = Scene::with_objects(3, 0);
     let follower = (scene.leader() + 1) % 3;
     scene.stop(follower);
@@ -240,19 +240,29 @@ fn a_follower_skips_an_uploaded_record_that_is_damaged_on_the_other_replicas() {
         scene.write_object();
     }
     let world = &mut scene.cluster.world;
-    world.rotten.insert(partition(), (follower, world.newest_replica(follower)));
     for at in (0..3).filter(|at| *at != follower) {
         // Neither the journal nor the memory may keep a copy.
         world.hosts[at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
         world.crash_as(at, Crash::ProcessDies);
-        let fs = &*world.hosts[at].fs;
-        let home = paths::partition_home(Path::new("/data"), partition());
-        let segments = crate::rot::segments(fs, &home).expect("a log");
-        fs.flip(&segments[0], SEGMENT_HEADER_BYTES + 500, 1).expect("a segment");
+        world.start(at);
     }
-    (0..3).for_each(|at| world.start(at));
-    scene.until("no replica has the record", |scene| !scene.reader().damaged_and_lost().1.is_empty());
+    (0..60).for_each(|_| world.pulse());
+    let leader = scene.leader();
+    let third = 3 - leader - follower;
+    scene.stop(third);
+    let world = &mut scene.cluster.world;
+    world.rotten.insert(partition(), (leader, world.newest_replica(leader)));
+    let fs = &*world.hosts[leader].fs;
+    let home = paths::partition_home(Path::new("/data"), partition());
+    let segments = crate::rot::segments(fs, &home).expect("a log");
+    fs.flip(&segments[0], SEGMENT_HEADER_BYTES + 500, 1).expect("a segment");
+    world.start(follower);
+    (0..60).for_each(|_| world.pulse());
     scene.alter(EAGER[1].0, EAGER[1].1);
-    scene.until("the follower starts a new log", |scene| scene.local_starts() == [3, 3, 3]);
+    scene.until("the follower starts a new log", |scene| {
+        let reader = scene.cluster.world.reader_at(follower, partition());
+        reader.is_some_and(|reader| reader.local_start().0 == 3)
+    });
+    scene.cluster.world.start(third);
     scene.finish(&[0, 1, 2]);
 }

@@ -27,6 +27,7 @@ fn leading() -> Published {
         current: true,
         replicas: Arc::from([]),
         closed: None,
+        quarantined: false,
     }
 }
 

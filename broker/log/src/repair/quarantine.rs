@@ -1,0 +1,69 @@
+//! A quarantined log is not written until it has been repaired and opened again (ADR 73). Nothing can truncate it, so even its
+//! uncommitted entries and its active segment can be rebuilt.
+
+use std::path::PathBuf;
+
+use caudal_broker_base::ids::Index;
+
+use super::{Built, Stretch};
+use crate::{Log, LogStart, Tip, footer, paths};
+
+impl Log {
+    /// Quarantines a log that has just been opened. `damaged` are entries that the opening may not have read.
+    pub fn quarantine(&mut self, damaged: &[Index]) {
+        let mut known = self.shared.damaged_entries();
+        for index in damaged {
+            if (self.start.first_index..=self.written()).contains(index) {
+                known.note(*index);
+            }
+        }
+        self.is_quarantined = !known.is_empty() && !self.lost_end;
+    }
+
+    pub fn is_quarantined(&self) -> bool {
+        self.is_quarantined
+    }
+
+    /// Whether the log must be opened again after a repair, to derive its terms, producers and transactions from all entries.
+    pub fn reopens_after_repair(&self) -> bool {
+        self.is_quarantined || self.opened_with_holes
+    }
+
+    /// The first entry of each damaged run.
+    pub fn damaged_indexes(&self) -> Vec<Index> {
+        self.shared.damaged_entries().due(u64::MAX)
+    }
+
+    /// The stretch with the first damage, if it is due. Only there the end of the entry before it is certain.
+    pub(super) fn first_damaged_stretch(&self, tick: u64) -> Option<Stretch> {
+        let first = *self.damaged_indexes().first()?;
+        let is_due = self.shared.damaged_entries().due(tick).first() == Some(&first);
+        self.stretch_with(first).filter(|_| is_due)
+    }
+
+    /// The stretch that becomes the first segment if the log adopts another replica's start.
+    pub fn stretch_from(&self, start: &LogStart) -> Option<Stretch> {
+        let stretch = self.stretch_with(start.first_index)?;
+        Some(Stretch { base: Tip::before(start), ..stretch })
+    }
+
+    /// The files of the segments before a stretch.
+    pub fn files_before(&self, stretch: &Stretch) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for sealed in &self.shared.segments().sealed {
+            let sequence = sealed.header.sequence;
+            if sequence < stretch.sequence() {
+                files.push(paths::segment_path(&self.dir, sequence));
+                files.push(paths::index_path(&self.dir, sequence));
+            }
+        }
+        files
+    }
+
+    /// Writes the index file of an installed segment, so that the shard does not have to scan it when it opens the log again.
+    pub fn index_installed(&self, stretch: &Stretch, built: &Built) {
+        if built.has_all_producers {
+            footer::write(&*self.fs, &self.dir, &stretch.header, &built.contents);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Decides what follows if no responding replica can send a damaged entry.
+
+use std::collections::BTreeMap;
+
+use caudal_broker_base::ids::{Index, ReplicaId};
+use caudal_broker_log::{PartitionMeta, Voters};
+use caudal_broker_node::RepairPeers;
+use caudal_broker_node::consensus::voters_from_peer;
+use caudal_proto::peer::{Lack, RepairResponse};
+
+pub(super) type Responses = BTreeMap<ReplicaId, RepairResponse>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The others are an intact majority, so they have everything that is committed.
+    Replace,
+    /// Every replica lacks the entries up to this one.
+    LostTo(Index),
+    Wait,
+}
+
+/// The requested range includes both ends.
+pub(super) fn verdict(
+    meta: &PartitionMeta,
+    peers: &RepairPeers,
+    responses: &Responses,
+    (first, mut last): (Index, Index),
+) -> Verdict {
+    let newest =
+        responses.values().filter(|it| it.voters_index > meta.applied).max_by_key(|it| it.voters_index);
+    let voters =
+        newest.and_then(|it| it.voters.clone()).map(voters_from_peer).or_else(|| meta.voters.clone());
+    let voters = voters.unwrap_or_default();
+    if is_majority(&voters, responses, |response| response.intact) {
+        return Verdict::Replace;
+    }
+    // Entries that a majority never had are not committed. This replica is replaced once those replicas are intact.
+    let never_had = |response: &RepairResponse| response.lack() == Lack::NotReached && response.certain_end;
+    if !peers.is_complete() || meta.is_alone() || is_majority(&voters, responses, never_had) {
+        return Verdict::Wait;
+    }
+    let mut oldest_voters = meta.applied;
+    for replica in &peers.up {
+        let Some(response) = responses.get(replica) else { return Verdict::Wait };
+        match response.lack() {
+            Lack::Damaged if response.damaged_to >= first.0 => last = last.min(Index(response.damaged_to)),
+            Lack::NotReached => {}
+            Lack::Damaged | Lack::Deleted | Lack::Unspecified => return Verdict::Wait,
+        }
+        oldest_voters = oldest_voters.min(response.voters_index);
+    }
+    // Loss entries must not hide a change of the voters from a replica that has yet to apply it.
+    let newest_voters = newest.map_or(meta.applied, |response| response.voters_index);
+    if newest_voters >= first.0 && oldest_voters < newest_voters.min(last.0) {
+        return Verdict::Wait;
+    }
+    Verdict::LostTo(last)
+}
+
+/// A joint configuration needs a majority of both halves.
+fn is_majority(voters: &Voters, responses: &Responses, counts: impl Fn(&RepairResponse) -> bool) -> bool {
+    let has_majority = |half: &[u64]| {
+        let counted = half.iter().filter(|id| responses.get(&ReplicaId(**id)).is_some_and(&counts));
+        2 * counted.count() > half.len()
+    };
+    has_majority(&voters.voters)
+        && (voters.voters_outgoing.is_empty() || has_majority(&voters.voters_outgoing))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn response(lack: Lack) -> RepairResponse {
+        let intact = lack != Lack::Damaged;
+        let known = RepairResponse { intact, certain_end: true, voters_index: 10, ..Default::default() };
+        RepairResponse { lack: lack.into(), damaged_to: 35, ..known }
+    }
+
+    /// The verdict of replica 1 on the entries 31 to 40, if replicas 2 and 3 respond like this.
+    fn judge(responses: &[RepairResponse], is_complete: bool) -> Verdict {
+        let voters = Voters { voters: vec![1, 2, 3], ..Voters::default() };
+        let meta = PartitionMeta { replica_id: 1, applied: 10, voters: Some(voters), ..Default::default() };
+        let peers =
+            RepairPeers { up: vec![ReplicaId(2), ReplicaId(3)], is_any_down: !is_complete, is_current: true };
+        let responses = peers.up.iter().copied().zip(responses.iter().cloned()).collect();
+        verdict(&meta, &peers, &responses, (Index(31), Index(40)))
+    }
+
+    #[test]
+    fn only_entries_that_every_replica_lacks_are_lost() {
+        let all = [response(Lack::Damaged), response(Lack::NotReached)];
+        assert_eq!(judge(&all, true), Verdict::LostTo(Index(35)));
+        assert_eq!(judge(&all, false), Verdict::Wait, "there may be another replica");
+        assert_eq!(judge(&all[..1], true), Verdict::Wait, "one is silent");
+        for lack in [Lack::Deleted, Lack::Unspecified] {
+            assert_eq!(judge(&[response(Lack::Damaged), response(lack)], true), Verdict::Wait);
+        }
+    }
+
+    #[test]
+    fn only_an_intact_majority_replaces_a_replica() {
+        let behind = response(Lack::NotReached);
+        assert_eq!(judge(&[behind.clone(), response(Lack::Unspecified)], true), Verdict::Replace);
+        let damaged_elsewhere = RepairResponse { intact: false, ..behind.clone() };
+        assert_eq!(judge(&[behind, damaged_elsewhere], true), Verdict::Wait);
+    }
+
+    #[test]
+    fn a_change_of_the_voters_that_a_replica_needs_is_not_given_up() {
+        let changed = RepairResponse { voters_index: 33, ..response(Lack::Damaged) };
+        assert_eq!(judge(&[changed, response(Lack::NotReached)], true), Verdict::Wait);
+    }
+}

@@ -1,0 +1,130 @@
+//! Repairs for which no single replica has all the damaged entries.
+
+use super::scene::{PARTITION, Part, Scene};
+use super::*;
+
+#[test]
+fn a_retained_record_is_repaired_although_the_others_have_deleted_a_damaged_one() {
+    for (restarts, is_one_down) in [(false, false), (true, false), (false, true), (true, true)] {
+        let mut scene = Scene::new();
+        let [damaged, second, third] = scene.hosts;
+        let mut writer = Writer::new(99, PARTITION, true, Acks::All);
+        let batch = writer.make(vec![0], scene.world.now.wall_ms, 0).batch;
+        let trimmed = scene.world.answer_to(scene.partition, &batch).expect("a receipt");
+        // A repair seals the active segment, so only the others can delete the trimmed record.
+        for at in [second, third] {
+            scene.damage(at, trimmed.index, Part::Payload);
+            scene.scrub(at);
+            scene.world.pulses(40);
+        }
+        let retained = scene.write(2);
+        scene.trim(retained[0].base_offset);
+        assert!(scene.has(damaged, &trimmed) && !scene.has(second, &trimmed) && !scene.has(third, &trimmed));
+
+        if is_one_down {
+            scene.kill(third);
+        }
+        if restarts {
+            scene.kill(damaged);
+        }
+        scene.damage(damaged, trimmed.index, Part::Payload);
+        scene.damage(damaged, retained[1].index, Part::Payload);
+        if restarts {
+            scene.world.start(damaged)
+        } else {
+            scene.scrub(damaged)
+        }
+        scene.world.pulses(100);
+        scene.assert_repaired(&retained);
+
+        // Only the file of earlier producers knows the trimmed batch now.
+        scene.kill(damaged);
+        scene.world.start(damaged);
+        scene.world.pulses(40);
+        scene.world.elect(damaged, scene.partition);
+        assert!(scene.world.answer_to(scene.partition, &batch).expect("a receipt").duplicate);
+    }
+}
+
+#[test]
+fn a_damaged_log_that_ends_before_the_others_begin_starts_again() {
+    let mut scene = Scene::new();
+    let [leader, damaged, _] = scene.hosts;
+    let trimmed = scene.write_old(2);
+    scene.kill(damaged);
+    scene.damage(damaged, trimmed[0].index, Part::Header);
+    scene.trim(trimmed[1].base_offset.plus(1));
+    let retained = scene.write_old(1);
+    scene.kill(leader);
+    scene.world.start(damaged);
+    scene.world.pulses(100);
+    scene.assert_repaired(&retained);
+}
+
+#[test]
+fn each_replica_contributes_the_only_good_copy_of_a_record() {
+    for restarts in [false, true] {
+        let mut scene = Scene::new();
+        let receipts = scene.write_old(4);
+        for (keeps, at) in scene.hosts.into_iter().enumerate() {
+            if restarts {
+                scene.kill(at);
+            }
+            for record in (0..3).filter(|record| *record != keeps) {
+                scene.damage(at, receipts[record].index, Part::Header);
+            }
+        }
+        for at in scene.hosts {
+            if restarts { scene.world.start(at) } else { scene.scrub(at) }
+        }
+        scene.world.pulses(120);
+        scene.assert_repaired(&receipts);
+    }
+}
+
+#[test]
+fn a_record_is_lost_only_after_every_replica_has_confirmed_exactly_that() {
+    let mut scene = Scene::new();
+    let [leader, second, late] = scene.hosts;
+    let receipts = scene.write_old(4);
+    scene.kill(late);
+    scene.damage(late, receipts[1].index, Part::Header);
+    for at in [leader, second] {
+        receipts[..3].iter().for_each(|receipt| scene.damage(at, receipt.index, Part::Header));
+        scene.scrub(at);
+    }
+    scene.world.pulses(100);
+    let reader = scene.world.reader_at(leader, scene.partition).expect("a log");
+    assert!(scene.health(leader).contains("consumers wait for them"), "{}", scene.health(leader));
+    assert!(receipts.iter().all(|receipt| reader.lost_at(receipt.base_offset).is_none()));
+
+    scene.world.start(late);
+    scene.world.pulses(300);
+    for at in scene.hosts {
+        let readable: Vec<bool> = receipts.iter().map(|receipt| scene.has(at, receipt)).collect();
+        assert_eq!(readable, [true, false, true, true], "host {at}");
+    }
+    let health = scene.hosts.map(|at| scene.health(at)).concat();
+    assert!(health.contains("offsets 1 to 1 were damaged on every replica"), "{health}");
+    scene.write(1);
+}
+
+#[test]
+fn a_truncation_after_a_damaged_entry_waits_for_the_repair() {
+    let mut scene = Scene::new();
+    let [deposed, second, third] = scene.hosts;
+    let receipts = scene.write_old(2);
+    let replica = scene.world.probe(deposed, scene.partition).expect("a replica").replica.0;
+    [second, third].into_iter().for_each(|at| scene.kill(at));
+    scene.world.hand_over(deposed, scene.partition, Acks::All);
+    scene.world.pulses(40);
+    scene.damage(deposed, receipts[1].index, Part::Header);
+    // It must not be elected again.
+    scene.world.network.drops =
+        Box::new(move |letter| matches!(letter, Letter::Message(it) if it.from == replica));
+    [second, third].into_iter().for_each(|at| scene.world.start(at));
+    scene.world.pulses(60);
+    scene.world.network.drops = Box::new(|_| false);
+    scene.world.pulses(100);
+    scene.assert_repaired(&receipts);
+}

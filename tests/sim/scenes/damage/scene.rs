@@ -1,0 +1,147 @@
+//! One partition on three brokers, whose entries can be damaged one by one.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use caudal_broker::ids::{Index, Offset, ReplicaId};
+use caudal_broker::log::{FRAME_HEADER_BYTES, FrameHeader, Pace};
+
+use super::*;
+use crate::rot::AtOnce;
+
+pub(super) const PARTITION: u32 = 0;
+
+pub(super) struct Scene {
+    pub(super) world: World,
+    pub(super) partition: PartitionId,
+    /// The first leader, and then its followers.
+    pub(super) hosts: [usize; 3],
+    replicas: [ReplicaId; 3],
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Part {
+    Header,
+    Payload,
+}
+
+impl Scene {
+    pub(super) fn new() -> Scene {
+        let world = three(false);
+        let partition = partition_id(PARTITION);
+        let leader = world.leader(partition).expect("a leader");
+        let hosts = [0, 1, 2].map(|n| (leader + n) % 3);
+        let replicas = hosts.map(|at| world.probe(at, partition).expect("a replica").replica);
+        Scene { world, partition, hosts, replicas }
+    }
+
+    /// Writes batches of one record each.
+    pub(super) fn write(&mut self, count: usize) -> Vec<Receipt> {
+        let mut receipts = Vec::new();
+        for _ in 0..count {
+            assert!(self.world.is_acknowledged(self.partition));
+            let Some(Reply::Produced(Ok(receipt))) = self.world.answers.pop() else { unreachable!() };
+            receipts.push(receipt);
+        }
+        receipts
+    }
+
+    /// Writes batches, and waits until the durable marks cover them.
+    pub(super) fn write_old(&mut self, count: usize) -> Vec<Receipt> {
+        let receipts = self.write(count);
+        self.world.pulses(30);
+        receipts
+    }
+
+    pub(super) fn trim(&mut self, before: Offset) {
+        let partition = self.partition;
+        let leader = self.world.leader(partition).expect("a leader");
+        let ticket = self.world.ticket(leader, Waiting::Scene);
+        let trim = Call::Trim { partition, before, validate_only: false };
+        self.world.input(leader, partition, ShardInput::Machine(Input::Call(ticket, trim)));
+        self.world.pulses(30);
+    }
+
+    /// Kills a broker so that neither its journal nor an index file hides later damage from its start.
+    pub(super) fn kill(&mut self, at: usize) {
+        self.world.hosts[at].broker.as_mut().expect("a broker").settle().expect("a disk that works");
+        self.world.crash_as(at, Crash::ProcessDies);
+        for segment in self.segments(at) {
+            drop(self.world.hosts[at].fs.remove_file(&segment.with_extension("idx")));
+        }
+    }
+
+    fn segments(&self, at: usize) -> Vec<PathBuf> {
+        let home = paths::partition_home(Path::new("/data"), self.partition);
+        crate::rot::segments(&*self.world.hosts[at].fs, &home).expect("a log")
+    }
+
+    /// Changes more bytes of an entry than a start can correct.
+    pub(super) fn damage(&self, at: usize, index: Index, part: Part) {
+        let (segment, position, header) = self.find(at, index);
+        let from = match part {
+            Part::Header => position,
+            Part::Payload => position + header.frame_bytes() - 4,
+        };
+        for position in from..from + 4 {
+            self.world.hosts[at].fs.flip(&segment, position, 0xff).expect("a segment");
+        }
+    }
+
+    /// Leaves the remains of an interrupted write after the last entry.
+    pub(super) fn tear(&self, at: usize, last: Index) {
+        let (segment, position, header) = self.find(at, last);
+        self.world.hosts[at].fs.flip(&segment, position + header.frame_bytes(), 0x43).expect("a segment");
+    }
+
+    fn find(&self, at: usize, index: Index) -> (PathBuf, u64, FrameHeader) {
+        for segment in self.segments(at) {
+            let file = self.world.hosts[at].fs.open(&segment, OpenMode::Read).expect("a segment");
+            let mut bytes = vec![0; 16 * 1024];
+            file.read_at(&mut bytes, 0).expect("a disk that works");
+            for (position, window) in bytes.windows(FRAME_HEADER_BYTES).enumerate() {
+                if let Some(header) = FrameHeader::parse(window).ok().filter(|header| header.index == index) {
+                    return (segment, position as u64, header);
+                }
+            }
+        }
+        panic!("host {at} has no entry {index}");
+    }
+
+    pub(super) fn scrub(&self, at: usize) {
+        let reader = self.world.reader_at(at, self.partition).expect("a log");
+        let pace: Arc<dyn Pace> = Arc::new(AtOnce);
+        let mut after = 0;
+        while let Some(done) = reader.scrub(after, &pace).expect("a disk that works") {
+            after = done.sequence;
+        }
+    }
+
+    pub(super) fn health(&self, at: usize) -> String {
+        let broker = self.world.hosts[at].broker.as_ref().expect("a broker");
+        broker.damage.get(&self.partition).cloned().flatten().unwrap_or_default()
+    }
+
+    /// Whether a host can read the batch that was acknowledged.
+    pub(super) fn has(&self, at: usize, receipt: &Receipt) -> bool {
+        let reader = self.world.reader_at(at, self.partition).expect("a log");
+        let entries = reader.entries(receipt.index, receipt.index.next(), 1).unwrap_or_default();
+        entries.first().is_some_and(|entry| entry.term == receipt.term && entry.count == 1)
+    }
+
+    /// Checks that the partition accepts writes, and that its running replicas are the first ones, and have these batches.
+    pub(super) fn assert_repaired(&mut self, receipts: &[Receipt]) {
+        for (at, replica) in self.hosts.into_iter().zip(self.replicas) {
+            if self.world.hosts[at].broker.is_none() {
+                continue;
+            }
+            assert_eq!(self.health(at), "", "host {at}");
+            assert_eq!(self.world.probe(at, self.partition).map(|probe| probe.replica), Some(replica));
+            for receipt in receipts {
+                assert!(self.has(at, receipt), "host {at} lacks offset {}", receipt.base_offset);
+            }
+        }
+        self.write(1);
+        assert!(self.world.wrong.is_empty(), "{:?}", self.world.wrong);
+    }
+}
