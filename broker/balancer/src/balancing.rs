@@ -31,6 +31,8 @@ pub(crate) struct Balancing {
     unsolved: Vec<Cause>,
     planning: Option<Planning>,
     queue: VecDeque<Planned>,
+    /// The partitions whose moves the last pass has proposed, with their epochs before that.
+    proposed: Vec<(PartitionId, u64)>,
     /// When each partition may move again.
     cooldowns: BTreeMap<PartitionId, u64>,
     /// Until when each broker's rate is used up by the first bytes of its moves, which no leader throttles.
@@ -67,6 +69,7 @@ impl Balancing {
     /// Called at the end of each pass.
     pub(crate) fn take_turn(&mut self, pass: &mut Pass, context: &Context<'_>) {
         let (settings, now_ms) = (pass.catalog.balancer(), context.now_ms);
+        self.start_cooldowns(&pass.catalog, now_ms);
         self.note_brokers(pass, now_ms);
         let is_repairing = self.note_moves(pass, context) || pass.status.queued_moves > 0;
         if settings.mode < BalancerMode::Full || self.members.len() < 2 {
@@ -96,6 +99,16 @@ impl Balancing {
             self.unsolved.iter().for_each(|cause| pass.wait(*cause, None, None));
         } else if pass.status.is_idle() && (self.planning.is_some() || now_ms < self.due_ms || !has_reports) {
             pass.wait(Cause::Settling, None, Some(self.due_ms.saturating_sub(now_ms)));
+        }
+    }
+
+    /// A pass begins when earlier commands are applied. So a proposed move that its catalog does not show was dropped, and the
+    /// next plan may contain it again.
+    fn start_cooldowns(&mut self, catalog: &Catalog, now_ms: u64) {
+        for (id, epoch) in self.proposed.drain(..) {
+            if catalog.placement_of(id).is_some_and(|placement| placement.epoch != epoch) {
+                self.cooldowns.insert(id, now_ms + COOLDOWN_MS);
+            }
         }
     }
 
@@ -249,7 +262,7 @@ impl Balancing {
             let busy_ms = self.busy_ms.entry(*node).or_default();
             *busy_ms = context.now_ms.max(*busy_ms) + bytes.min(BURST_BYTES) * 1000 / total;
         }
-        self.cooldowns.insert(*id, context.now_ms + COOLDOWN_MS);
+        self.proposed.push((*id, *epoch));
         let rate = (!receivers.is_empty()).then(|| rate_of(&catalog, context.observations, *id, placement));
         pass.set_target(*id, to, change.reason, rate);
         false

@@ -23,6 +23,20 @@ fn new_brokers_fill_after_a_minute_and_then_nothing_moves() {
 }
 
 #[test]
+fn a_move_whose_proposal_is_dropped_is_planned_again() {
+    let mut world = full(&[""; 4], 4);
+    let mut dropped = 0;
+    for _ in 0..4 * 400 {
+        world.observe();
+        world.now_ms += 250;
+        dropped += world.reconciler.step(&world.catalog, &world.groups, world.now_ms).len();
+    }
+    assert!(dropped > 0);
+    world.run(150);
+    assert_eq!(world.counts(), [3; 4]);
+}
+
+#[test]
 fn a_lower_mode_a_pause_a_pin_a_hold_and_a_restart_each_prevent_balancing() {
     let obstacles: [fn(&mut World); 5] = [
         |world| world.configure(BalancerChange { mode: Some(BalancerMode::Repair), ..Default::default() }),
