@@ -4,6 +4,7 @@ mod access;
 mod clocks;
 mod damage;
 mod disk_work;
+mod dropped_proposals;
 mod ends;
 mod full_disk;
 mod import;

@@ -24,6 +24,7 @@ mod elections;
 mod formation;
 mod greedy;
 mod group_admin;
+mod group_handover;
 mod group_metrics;
 mod groups;
 mod growth;

@@ -424,6 +424,11 @@ impl Coordinator {
         self.answers.extend(never.into_iter().map(|ticket| (ticket, Err(elsewhere.clone()))));
     }
 
+    /// See [`Groups::set_catalog_newest`].
+    pub(super) fn set_catalog_newest(&mut self, is_newest: bool) {
+        self.groups.state_mut().set_catalog_newest(is_newest);
+    }
+
     /// Called with each tick: proposes what has become due. Returns whether there is something to do.
     pub(super) fn tick(&mut self, context: &GroupsContext<'_>, tick: u64) -> bool {
         self.age_rejection();

@@ -192,3 +192,7 @@ pub const MARKER_REMEMBERED_MS: i64 = 15 * 60 * 1000;
 /// The offsets that a tiered partition skips after a recovery. Without a surviving log nothing says how many records followed the
 /// last upload, and a million may be seconds of traffic.
 pub const TIERED_RECOVERY_GAP: i64 = 1 << 32;
+
+/// Ticks after which a coordinator checks that the changes which it proposed for a new catalog have been applied. A commit
+/// normally takes much less, so few are proposed twice.
+pub const GROUP_RESCAN_TICKS: u32 = 10;

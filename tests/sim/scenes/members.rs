@@ -11,11 +11,11 @@ use super::*;
 const SESSION_TICKS: usize = 30;
 
 /// The partition that holds the group.
-const HOME: PartitionId = PartitionId { topic: TopicId::GROUPS, partition: 0 };
+pub(super) const HOME: PartitionId = PartitionId { topic: TopicId::GROUPS, partition: 0 };
 
 impl World {
     /// The one member speaks to its coordinator; the answer will be among `answers`.
-    fn speak(&mut self, coordinator: usize, epoch: i32) {
+    pub(super) fn speak(&mut self, coordinator: usize, epoch: i32) {
         let subscription = Subscription { topics: ["t".into()].into_iter().collect(), ..Default::default() };
         let beat = Beat {
             group: GroupName::new("g").expect("a name"),
@@ -42,7 +42,7 @@ impl World {
     }
 
     /// Takes all the room that the coordinator's log has, on a disk that gives no more. The one member speaks meanwhile.
-    fn fill(&mut self, coordinator: usize, epoch: i32) {
+    pub(super) fn fill(&mut self, coordinator: usize, epoch: i32) {
         let fs = &self.hosts[coordinator].fs;
         fs.set_quota(Some(fs.used()));
         let commit = |metadata: usize| {

@@ -143,6 +143,7 @@ impl Partition {
             coordinator.doubt();
         }
         coordinator.set_budgets(shard.budgets.effective(topics));
+        coordinator.set_catalog_newest(shard.is_caught_up && !shard.has_peers);
         let retention_ms = shard.budgets.offset_retention_ms;
         // Only for how long groups were unused: time that a clock has skipped does not count.
         let context = GroupsContext { topics, now_ms: now.ago(retention_ms) + retention_ms };

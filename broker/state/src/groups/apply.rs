@@ -126,6 +126,7 @@ impl Groups {
                 deleted.into()
             }
             GroupCommand::Resolve { group, resolution, deleted } => {
+                self.scan.was_behind(resolution.revision);
                 if let Some(known) = self.groups.get_mut(&group) {
                     let change = changes.entry(group).or_default();
                     self.bytes -= known.forget_topics(&deleted, change);

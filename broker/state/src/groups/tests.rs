@@ -15,6 +15,7 @@ mod conversion;
 mod joining;
 mod offsets;
 mod rounds;
+mod scans;
 mod topics;
 
 /// A coordinator and its catalog, used as a leader does.
