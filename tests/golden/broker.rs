@@ -66,6 +66,7 @@ impl Broker {
                 shard: ShardId(number),
                 shards: SHARDS,
                 seed: 1,
+                run_id: 1,
                 identity,
                 defaults,
                 budgets: Default::default(),

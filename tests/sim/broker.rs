@@ -165,12 +165,13 @@ fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog, shards: u32) -> Vec<Logs> {
     recovered
 }
 
-fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
+fn options(shard: usize, identity: &Identity, profile: Profile, start_id: u64) -> Options {
     let Profile { seed, rests, shards, snapshot_entries, follower_fetching, .. } = profile;
     Options {
         shard: ShardId(shard as u32),
         shards,
         seed,
+        run_id: seed ^ (start_id << 32),
         identity: identity.clone(),
         defaults: TopicDefaults::default(),
         snapshot_entries,
@@ -224,7 +225,7 @@ impl Broker {
         let shards =
             recovered.into_iter().zip(ends).enumerate().map(|(number, (recovered, written_ends))| {
                 Shard::new(ShardOptions {
-                    node: options(number, identity, profile),
+                    node: options(number, identity, profile, written_ends.id()),
                     fs: Arc::clone(&fs),
                     root: root(),
                     recovered,

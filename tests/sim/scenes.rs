@@ -2,6 +2,7 @@
 
 mod access;
 mod clocks;
+mod control_tail;
 mod damage;
 mod disk_work;
 mod dropped_proposals;

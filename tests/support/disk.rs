@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use caudal_broker::ids::TopicId;
-use caudal_broker::log::paths;
+use caudal_broker::ids::{Index, TopicId};
+use caudal_broker::log::{DiskFs, FrameHeader, Fs, MetaChange, MetaField, MetaLog, journal, paths};
 use caudal_harness::{Broker, wait};
 
 use crate::tiered::files;
@@ -49,6 +50,41 @@ pub fn flip(data: &Path, text: &str) {
     let (path, at) = first_holding(data, text);
     let file = File::options().write(true).open(path).unwrap();
     file.write_all_at(&[text.as_bytes()[0] ^ 0x20], at as u64).unwrap();
+}
+
+/// The frames of a segment, with their positions.
+pub fn frames(segment: &Path) -> Vec<(u64, FrameHeader)> {
+    let bytes = fs::read(segment).unwrap();
+    let mut frames = Vec::new();
+    // The frames follow the segment's header block.
+    let mut position = 4096;
+    while let Ok(header) = FrameHeader::parse(&bytes[position as usize..]) {
+        frames.push((position, header));
+        position += header.frame_bytes();
+    }
+    frames
+}
+
+/// Zeroes an entry on a broker that was killed, so that it looks like a torn write. A broker raises the durable mark about a second
+/// after a sync. This puts the mark just before the entry, so that a test need not race that timer.
+pub fn tear(data: &Path, segment: &Path, index: Index) {
+    // Empty the journal, as a checkpoint does. Otherwise the next start could restore the entry from it.
+    let disk: Arc<dyn Fs> = Arc::new(DiskFs);
+    let replayed = journal::replay(&disk, data).unwrap();
+    let mut meta = MetaLog::open(disk, data).unwrap();
+    replayed.finish(&mut meta).unwrap();
+
+    let frames = frames(segment);
+    let at = frames.iter().position(|(_, header)| header.index == index).expect("the segment has the entry");
+    let (position, header) = frames[at];
+    let file = File::options().write(true).open(segment).unwrap();
+    file.write_all_at(&vec![0; header.frame_bytes() as usize], position).unwrap();
+
+    let partition =
+        *meta.partitions().keys().find(|id| segment.starts_with(paths::partition_home(data, **id))).unwrap();
+    let FrameHeader { index, term, .. } = frames[at - 1].1;
+    meta.append(&[MetaChange { partition, what: MetaField::LowerDurable { index, term } }]).unwrap();
+    meta.sync().unwrap();
 }
 
 /// Truncates a file of the meta log after its first records.

@@ -44,6 +44,7 @@ mod memory;
 mod migrate;
 mod outages;
 mod page_runner;
+mod producer_ids;
 mod pubsub;
 mod push;
 mod queue_clients;

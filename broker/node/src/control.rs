@@ -9,7 +9,7 @@ use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Te
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
-    BalancerCommand, Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic,
+    BalancerCommand, Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic, random_producer_id,
 };
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
@@ -46,6 +46,8 @@ pub(super) struct Control {
     pub(super) catalog: Replicated<Catalog>,
     /// The last command that this broker proposed without a request, since it became leader.
     pub(super) own_command: Index,
+    /// Changes whenever the log is opened, because the counter of producer ids may then have gone back.
+    producer_seed: u64,
     told_number: bool,
     told_caught_up: bool,
     changed: bool,
@@ -62,6 +64,7 @@ impl Node {
     pub(super) fn control_opened(&mut self, replica_start: &ReplicaStart) -> Result<(), String> {
         let Some(control) = &mut self.control else { return Ok(()) };
         control.own_command = Index(0);
+        control.producer_seed = self.options.run_id.wrapping_add(self.incarnations);
         let opened: Replicated<Catalog> = Replicated::open(replica_start)?;
         check_own_release(&opened, self.options.identity.level)?;
         let before = std::mem::replace(&mut control.catalog, opened);
@@ -150,10 +153,17 @@ impl Node {
     /// Applies a committed command of the control partition.
     pub(super) fn apply_to_catalog(&mut self, entry: &Entry) -> Result<(), String> {
         let Some(control) = &mut self.control else { return Ok(()) };
-        let Some((reply, deltas)) = control.catalog.apply(entry)? else { return Ok(()) };
+        let Some((mut reply, deltas)) = control.catalog.apply(entry)? else { return Ok(()) };
         check_own_release(&control.catalog, self.options.identity.level)?;
         control.changed = true;
         control.reshaped |= !deltas.is_empty();
+        if let caudal_broker_state::Reply::InitProducer(Ok((id, _))) = &mut reply {
+            // One bad disk can undo the command of a sole voter. Only the response changes, so all replicas keep the same state.
+            let replica = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica);
+            if replica.is_some_and(|replica| replica.voters().voters.len() == 1) {
+                *id = random_producer_id(control.producer_seed, *id);
+            }
+        }
         self.with(PartitionId::CONTROL, |partition, _| partition.command_applied(entry.index, reply));
         for delta in deltas {
             self.tell(delta);
@@ -378,6 +388,7 @@ mod tests {
             shard: ShardId(0),
             shards: 1,
             seed: 1,
+            run_id: 1,
             identity: Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()),
             defaults: TopicDefaults::default(),
             budgets: Default::default(),

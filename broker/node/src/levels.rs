@@ -64,6 +64,7 @@ mod tests {
             shard: ShardId(0),
             shards: 1,
             seed: 1,
+            run_id: 1,
             identity: Identity::alone(Uuid::from_u128(1), "h:7171".into()),
             defaults: TopicDefaults::default(),
             budgets: Default::default(),

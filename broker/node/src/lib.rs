@@ -93,6 +93,8 @@ pub struct Options {
     pub shards: u32,
     /// The seed of the election timeouts.
     pub seed: u64,
+    /// A number that no other start of any broker has. A sole voter derives its producer ids from it.
+    pub run_id: u64,
     /// Who this broker is.
     pub identity: Identity,
     /// The defaults of new topics.

@@ -70,13 +70,22 @@ impl Alone<'_> {
     pub fn what_is_left(&self) -> Option<(String, Catalog)> {
         let catalog = self.catalog()?;
         let lost = why_lost(&**self.fs, self.root, self.identity.control, self.logs);
-        let why = lost.or_else(|| {
-            // A log is only created by a command, so its topic must be known.
-            let mut logs = self.logs.iter().flat_map(BTreeMap::keys).filter(|id| **id != ID);
-            logs.any(|id| !catalog.knows(id.topic))
-                .then(|| "there are logs of topics that it does not list".to_owned())
-        });
+        let why = lost.or_else(|| self.unexplained_log(&catalog));
         Some((why?, catalog))
+    }
+
+    /// Only a command creates a log. So a log that the catalog does not account for proves that commands are lost, even if their
+    /// loss looks like a torn write.
+    fn unexplained_log(&self, catalog: &Catalog) -> Option<String> {
+        for (id, (record, _)) in self.logs.iter().flatten().filter(|(id, _)| **id != ID) {
+            if !catalog.knows(id.topic) {
+                return Some("there are logs of topics that it does not list".to_owned());
+            }
+            if !catalog.has_assigned(ReplicaId(record.replica_id)) {
+                return Some("there are logs of replicas that it does not list".to_owned());
+            }
+        }
+        None
     }
 
     /// Writes the new generation, and the record that refers to it.

@@ -153,10 +153,13 @@ fn written_ends(meta: &mut MetaLog, logs: &mut [Logs]) -> Result<Vec<WrittenEnds
 }
 
 fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
+    // Each half of a UUID has a few fixed bits, at different positions.
+    let (high, low) = Uuid::new_v4().as_u64_pair();
     Options {
         shard,
         shards: u32::try_from(shards).unwrap_or(u32::MAX),
         seed: Uuid::new_v4().as_u64_pair().0,
+        run_id: high ^ low,
         identity: broker.identity.clone(),
         defaults: broker.config.topic.clone().with_private_store(!broker.views.remote.is_configured()),
         budgets: broker.config.budgets,

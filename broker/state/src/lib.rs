@@ -35,6 +35,7 @@ mod level;
 pub mod limits;
 mod member;
 mod placement;
+mod producer_ids;
 mod producers;
 mod rebuild;
 mod recovery;
@@ -73,6 +74,7 @@ pub use level::{
     USER_KEYS_LEVEL,
 };
 pub use member::{Member, NewMember};
+pub use producer_ids::random_producer_id;
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};
 pub use rebuild::{
     BrokerReport, LogReport, PartitionWithoutQuorum, PlanError, RebuildPlan, RebuildSummary, RedirectedMove,

@@ -14,6 +14,7 @@ use crate::balancing::MoveReason;
 use crate::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
 use crate::limits::MOVE_RATE_MIN;
 use crate::member::NewMember;
+use crate::producer_ids::RANDOM_PRODUCER_IDS;
 use crate::request::{
     Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,
     TopicAlteration,
@@ -254,7 +255,9 @@ impl Catalog {
     /// Giving a producer its next epoch needs no command: its id belongs to it alone, and partitions compare epochs.
     fn plan_producer(&self, continue_from: Option<(i64, i16)>) -> Plan {
         let Some((id, epoch)) = continue_from else { return propose(Command::InitProducer) };
-        if !(1..self.next_producer).contains(&id) || epoch < 0 {
+        // The catalog does not record which random ids were issued.
+        let may_be_issued = (1..self.next_producer).contains(&id) || RANDOM_PRODUCER_IDS.contains(&id);
+        if !may_be_issued || epoch < 0 {
             return Plan::Answer(Reply::InitProducer(Err(Refusal::ProducerUnknown { producer_id: id })));
         }
         match epoch.checked_add(1) {

@@ -27,6 +27,11 @@ impl Catalog {
         self.topic_by_id(id).is_some() || self.is_deleted(id)
     }
 
+    /// Whether a command has assigned this replica id.
+    pub fn has_assigned(&self, replica: ReplicaId) -> bool {
+        replica < self.next_replica
+    }
+
     /// Restores what it can from `logs`, the records of the only broker's logs. A topic whose name is lost gets one that
     /// contains its id.
     pub fn rebuild(&mut self, node: NodeId, logs: &BTreeMap<PartitionId, PartitionMeta>, now_ms: i64) {
