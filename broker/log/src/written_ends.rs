@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_broker_base::mark;
 
 use super::{
     DiskFs, Fatal, File, Fs, MetaChange, MetaField, MetaLog, OpenError, OpenMode, PartitionMeta, Recovered,
@@ -93,6 +94,7 @@ impl WrittenEnds {
                 let found = log.as_ref().map(|log| (log.last_term, log.last_index)).unwrap_or_default();
                 let written = before.get(&record.written_ends).map(|file| file.get(&partition.to_bytes()));
                 if written.is_some_and(|written| written.is_none_or(|written| found < *written)) {
+                    mark!("written ends: unsynced entries may be lost");
                     record.marked_term = record.term.max(found.0.0);
                     changes.push(MetaChange { partition, what: MetaField::Marked(Term(record.marked_term)) });
                 }

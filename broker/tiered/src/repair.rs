@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::mark;
 use caudal_broker_log::{Head, Link, ObjectDefect, Reader};
 
 use crate::descent::Leaf;
@@ -58,12 +59,14 @@ impl Objects<'_> {
         while let Some(parent) = groups.first().map(|it| it.before).filter(|it| it.end > reader.local_start())
             && matches!(self.header(&parent), Err(Error::Object { defect: Defect::Damaged, .. }))
         {
+            mark!("tiering: the parent of a lost object is damaged too");
             groups.insert(0, self.first_where(&check.head, |it| it.object.number >= parent.object.number)?);
         }
         for group in &groups {
             restored.extend(self.restore(group, &heads(group), reader)?);
         }
         if !restored.is_empty() {
+            mark!("tiering: a lost object is uploaded again");
             // The caller deletes its copy next, so a successful write is not enough.
             found = self.inspect(check, &committed)?;
             self.check_identity()?;
@@ -106,6 +109,7 @@ impl Objects<'_> {
                 let mut blocks = self.verify(&header)?;
                 blocks.retain(|block| block.last >= *log_start);
                 if let Some((first, last)) = blocks.first().zip(blocks.last()) {
+                    mark!("tiering: a block of an object is damaged");
                     let offsets = first.first.max(*log_start)..last.last.plus(1);
                     let defect = self.describe_defect(&group, Defect::Damaged, *log_start);
                     found.defects.push((group, ObjectDefect { offsets, ..defect }));
@@ -124,6 +128,7 @@ impl Objects<'_> {
         };
         match self.open(newest) {
             Ok(header) if header.log_start > check.log_start => {
+                mark!("tiering: a lagging replica finds expired objects missing");
                 Err(Error::Behind(self.url(Name::Object(newest))))
             }
             Ok(_) | Err(Error::Object { .. }) => Ok(()),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::mark;
 
 use super::block::{self, Epoch, HEADER_BYTES, Record};
 use super::mark::{Mark, Synced};
@@ -139,6 +140,7 @@ impl Loaded {
             return intact;
         }
         let corrected = block::parse_corrected(&self.bytes, position, epoch)?;
+        mark!("journal: a flipped bit is corrected");
         tracing::warn!(file = %self.path.display(), position, "corrected a flipped bit in the journal");
         Some(corrected)
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::mark;
 use parking_lot::Mutex;
 
 use super::contents::{self, Contents};
@@ -76,12 +77,14 @@ impl Replayed {
     pub fn finish(self, meta: &mut MetaLog) -> Result<(), ReplayError> {
         let damage = self.contents.damage.as_ref();
         if let Some(damage) = damage {
+            mark!("journal: damage is found");
             tracing::error!(
                 "the journal is damaged: {damage}; every partition on this broker may lack its newest records, and will be \
                  restored from other replicas if it has any"
             );
         }
         for partition in self.unmatched.iter().filter(|_| damage.is_none()) {
+            mark!("journal: records match no segment");
             tracing::error!(%partition, "the journal has records for a segment that is missing or unreadable, or does not match them");
         }
         let logs = meta.partitions().iter().filter(|(id, log)| **id != PartitionId::CONTROL && !log.removed);
@@ -109,6 +112,7 @@ impl Replayed {
         }
         for (path, _) in files.iter().filter(|(_, length)| *length > 0) {
             if keeps_files {
+                mark!("journal: a file is set aside");
                 set_aside(fs, path, "it may contain records that could not be replayed")?;
             } else {
                 let file = fs.open(path, OpenMode::ReadWrite)?;
@@ -160,6 +164,7 @@ fn find_segment(fs: &dyn Fs, directory: &Path, segment: &SegmentHeader) -> io::R
         Err(error) if !is_missing(&error) => return Err(error),
         _ => {}
     }
+    mark!("journal: a segment is not under its name");
     let names =
         fs.list(directory).or_else(|error| if is_missing(&error) { Ok(Vec::new()) } else { Err(error) })?;
     let files =

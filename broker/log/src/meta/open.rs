@@ -1,5 +1,7 @@
 //! Opens a meta log: syncs it, reads the disk, takes the newest complete file, and removes the torn tail.
 
+use caudal_broker_base::mark;
+
 use super::record::Stop;
 use super::seen::{self, SyncedMark, SyncedMarkFile};
 use super::*;
@@ -40,6 +42,7 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
     if a.is_free() && b.is_free() {
         if mark.next_record > 1 || fs.exists(&paths::topics_dir(root)).map_err(|e| at(root, e))? {
             seen::keep(&*fs, root).map_err(|e| at(root, e))?;
+            mark!("meta log: both files are missing");
             return Err(Error::Missing { root: root.to_owned() });
         }
         [a, b].iter().try_for_each(|side| side.free(&*fs, root)).map_err(|e| at(root, e))?;
@@ -56,6 +59,7 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
             () => None,
         };
         if let Some(why) = why {
+            mark!("meta log: synced records are missing");
             seen::keep(&*fs, root).map_err(|e| at(root, e))?;
             return Err(Error::Damaged { file: newest.path, position: scan.end, why });
         }
@@ -178,6 +182,7 @@ impl Side {
         side.judge(sequence)?;
         let put_right = if side.ends_cleanly() { Vec::new() } else { mend::put_right(&mut side.bytes) };
         if let Some(file) = side.file.as_ref().filter(|_| !put_right.is_empty()) {
+            mark!("meta log: a flipped bit is corrected");
             let write = |at: &usize| file.write_at(&[IoSlice::new(&side.bytes[*at..=*at])], *at as u64);
             let written = put_right.iter().try_for_each(write).and_then(|()| file.sync());
             written.map_err(|source| Error::Io { file: side.path.clone(), source })?;
@@ -239,6 +244,7 @@ impl Side {
         if self.unreadable.is_empty() {
             return clear_header(&**file);
         }
+        mark!("meta log: an unreadable spare file is deleted");
         // Bytes that cannot be read now may be readable after the next start of the machine, and their header may be newer.
         fs.remove_file(&self.path)?;
         fs.sync_dir(root)
@@ -263,8 +269,12 @@ impl Side {
 fn pick(a: Side, b: Side) -> Result<(Side, Side), Error> {
     let (first, second) = if a.sequence() > b.sequence() { (a, b) } else { (b, a) };
     if first.sequence().is_some() {
+        if !second.is_free() {
+            mark!("meta log: a rewrite was interrupted");
+        }
         return Ok((first, second));
     }
+    mark!("meta log: neither file is usable");
     let broken = if first.is_free() { second } else { first };
     let State::Unusable(Stop { position, why }) = broken.state else {
         return Err(Error::Missing { root: broken.path });
@@ -279,6 +289,7 @@ fn cut(file: &dyn File, bytes: &[u8], end: u64) -> io::Result<()> {
     while at < bytes.len() {
         let step = &bytes[at..bytes.len().min(at + ZEROING_STEP)];
         if !record::is_zero(step) {
+            mark!("meta log: a torn tail is cleared");
             file.write_at(&[IoSlice::new(&vec![0; step.len()])], at as u64)?;
             cleared = true;
         }

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use caudal_broker_base::ids::{Index, PartitionId, Term, TopicId};
+use caudal_broker_base::mark;
 
 use crate::clean::first_clean_offset;
 use crate::frame::MAGIC;
@@ -81,11 +82,13 @@ fn record(
     let newest = snapshots.iter().rev().find_map(whole).map(|it| (it.index, it.term));
     let Some(mut start) = start(fs, root, partition, &generations, newest)? else { return Ok(None) };
     if let Some(first) = first_clean_offset(fs, &folder, &home)? {
+        mark!("meta log: a lost log start is taken from clean files");
         start.log_start = start.log_start.min(first);
     }
     if let Some((head, log_start)) =
         footer::read_head(fs, &paths::partition_dir(root, partition, start.generation), partition)
     {
+        mark!("meta log: a lost tiered head is taken from the log");
         // With a later log start, the objects would be deleted as expired.
         (start.head, start.log_start) = (Some(head), log_start);
     }

@@ -3,6 +3,7 @@
 //! The adopted head is part of the meta record that creates the replica. After a crash before that record, the adoption is repeated.
 
 use caudal_broker_base::ids::{PartitionId, ReplicaId, Term};
+use caudal_broker_base::mark;
 use caudal_broker_log::{Epoch, Head, Inherited, LogStart, ReadError, Recovered};
 use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
 use caudal_broker_node::{AWAITS_ADOPTION, LogEvent, Now};
@@ -54,6 +55,7 @@ impl Shard {
         let adopted = match result {
             Ok(adopted) => adopted,
             Err(why) => {
+                mark!("tiering: an adoption is retried");
                 adopting.is_running = false;
                 if adopting.error.replace(why.clone()).as_ref() != Some(&why) {
                     self.log_event(now, partition, LogEvent::OpenFailed(format!("{AWAITS_ADOPTION}: {why}")));
@@ -61,6 +63,7 @@ impl Shard {
                 return;
             }
         };
+        mark!("tiering: a replica adopts the remote records");
         let successor = adopting.successor;
         self.logs.set_adopting(partition, None);
         let topic = self.logs.topic(&partition).name;
