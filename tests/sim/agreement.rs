@@ -76,6 +76,11 @@ impl Agreement {
         self.committed.entry(partition).or_default().split_off(&index);
     }
 
+    /// A lone broker has lost its terms. It may use one again in which it had written nothing, under a new replica id.
+    pub(crate) fn forget_leaders(&mut self) {
+        self.led.clear();
+    }
+
     /// One leader a term; what one replica took for committed no other takes for something else; no offset has two
     /// owners.
     pub(crate) fn check(&mut self, hosts: &[Host]) -> Result<(), String> {

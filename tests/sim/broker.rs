@@ -47,6 +47,8 @@ pub(crate) struct Profile {
     pub(crate) rests: bool,
     pub(crate) shards: u32,
     pub(crate) snapshot_entries: u64,
+    /// The size at which the meta log is rewritten.
+    pub(crate) meta_bytes: u64,
     /// Whether outputs are hashed, which is most of the cost of an idle broker.
     pub(crate) traced: bool,
     pub(crate) follower_fetching: bool,
@@ -143,8 +145,8 @@ impl<E: std::fmt::Display> From<E> for NoStart {
 }
 
 /// The meta log; where records of it are lost, a new one.
-fn open_meta(fs: &Arc<dyn Fs>, replaced: bool) -> Result<MetaLog, NoStart> {
-    match MetaLog::open_with(Arc::clone(fs), &root(), META_BYTES) {
+fn open_meta(fs: &Arc<dyn Fs>, replaced: bool, rewrite_bytes: u64) -> Result<MetaLog, NoStart> {
+    match MetaLog::open_with(Arc::clone(fs), &root(), rewrite_bytes) {
         Err(error) if error.is_lost() => {}
         opened => return Ok(opened?),
     }
@@ -198,7 +200,7 @@ impl Broker {
         fs.create_dir_all(&root())?;
         fs.sync_dir(Path::new("/"))?;
         let replayed = journal::replay(&fs, &root())?;
-        let mut meta = open_meta(&fs, replaced)?;
+        let mut meta = open_meta(&fs, replaced, profile.meta_bytes)?;
         replayed.finish(&mut meta)?;
         let mut recovered = open_logs(&fs, &meta, profile.shards);
         let mut rebuilt = false;

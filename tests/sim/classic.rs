@@ -16,7 +16,7 @@ use caudal_kafka::messages::consumer_protocol::{self, Subscription, Topic};
 
 use crate::agreement::catalog;
 use crate::members::{SESSION_TICKS, Said, group_name};
-use crate::replies::is_passing;
+use crate::replies::{Waiting, is_passing};
 use crate::rng::Rng;
 use crate::sharing::Known;
 use crate::world::World;
@@ -122,10 +122,18 @@ impl World {
             }
         }
         let request = self.classic_request(at, &catalog, &classic);
+        let is_join = matches!(classic.stage, Stage::Joins);
         self.members.all[at].classic = Some(classic);
         let (group, known) = (self.members.all[at].group, self.members.sharing.known());
-        let ticket = self.say(group, at, Said::Classic { tick, known }, request);
+        let ticket = self.say(group, at, Said::Classic { tick, known, is_join }, request);
         self.members.all[at].beat = ticket;
+    }
+
+    pub(crate) fn has_pending_join(&self, at: usize) -> bool {
+        self.waiting.values().any(|(_, waiting)| match waiting {
+            Waiting::Member { member, said: Said::Classic { is_join, .. } } => *member == at && *is_join,
+            _ => false,
+        })
     }
 
     fn classic_request(&mut self, at: usize, catalog: &Catalog, classic: &Classic) -> GroupRequest {

@@ -37,9 +37,13 @@ impl World {
             }
             // It has lost patience, or is another one by now.
             Said::Beat { .. } | Said::Leave => {}
-            Said::Classic { tick, known } if self.members.all[at].beat == Some(ticket) => {
+            Said::Classic { tick, known, is_join } if self.members.all[at].beat == Some(ticket) => {
                 self.members.all[at].beat = None;
-                self.classic_told(at, tick, &known, answer);
+                // An abandoned join can still begin a later generation, and so fence its own member. Until it has ended, the
+                // member keeps joining.
+                if !(is_join && self.has_pending_join(at)) {
+                    self.classic_told(at, tick, &known, answer);
+                }
             }
             Said::Classic { .. } => {}
             Said::Describe => self.convert(at, answer),

@@ -41,6 +41,8 @@ pub(crate) enum Fault {
     LostLog,
     LostMetaLog,
     LostJournal,
+    /// One bit changes in the meta log and in the journal, which a start corrects.
+    FlippedBit,
     /// A lone broker loses the log or the snapshot of its control partition.
     LostControl,
     /// A lone broker loses the last entry of its control log.
@@ -56,7 +58,7 @@ pub(crate) enum Fault {
 }
 
 /// Each kind with its usual weight.
-pub(crate) const FAULTS: [(Fault, u64); 24] = [
+pub(crate) const FAULTS: [(Fault, u64); 25] = [
     (Fault::Crash, 4),
     (Fault::Shutdown, 1),
     (Fault::PowerCut, 4),
@@ -75,6 +77,7 @@ pub(crate) const FAULTS: [(Fault, u64); 24] = [
     (Fault::LostLog, 2),
     (Fault::LostMetaLog, 1),
     (Fault::LostJournal, 1),
+    (Fault::FlippedBit, 1),
     (Fault::LostControl, 1),
     (Fault::ShortControl, 1),
     (Fault::BadSector, 5),
@@ -92,7 +95,7 @@ impl Fault {
         // A move could drop the only intact copy before anybody has noticed the damage.
         let keeps_copies = brokers > 1 && !scenario.has(Fault::Operator);
         match self {
-            Fault::Crash | Fault::Shutdown | Fault::Blackout | Fault::FullDisk => true,
+            Fault::Crash | Fault::Shutdown | Fault::Blackout | Fault::FullDisk | Fault::FlippedBit => true,
             Fault::PowerCut | Fault::FailedSync | Fault::FailedWrite => {
                 durability != Durability::MemoryWithoutPowerCuts
             }
@@ -101,10 +104,13 @@ impl Fault {
             Fault::Handover | Fault::FailedHandover => brokers > 1,
             Fault::Operator => brokers > 3,
             Fault::LostLog => brokers > 1 && is_synced,
-            // Only the meta log knows that a topic was once paced, and so must still skip offsets after a power cut.
+            // Guarantee 4: only the meta log knows that a topic was once paced, and so must still skip offsets after a power cut.
             Fault::LostMetaLog => is_synced || (brokers == 1 && durability != Durability::Changing),
             Fault::LostJournal | Fault::BadTail => brokers == 3 && is_synced,
-            Fault::LostControl | Fault::ShortControl => brokers == 1,
+            // Guarantee 4: without both, nothing says that a topic is paced.
+            Fault::LostControl | Fault::ShortControl => {
+                brokers == 1 && (is_synced || !scenario.has(Fault::LostMetaLog))
+            }
             Fault::BadSector | Fault::TrimmedBadSector => keeps_copies,
             Fault::BadCleanFile => keeps_copies && workload == WorkloadKind::Compaction,
         }
@@ -139,6 +145,7 @@ impl Runner<'_> {
             Fault::LostLog => world.lose_log(disk),
             Fault::LostMetaLog => world.lose_meta_log(disk),
             Fault::LostJournal => world.lose_journal(disk),
+            Fault::FlippedBit => world.flip_shared_files(at),
             Fault::LostControl => world.lose_control(scenario.has(Fault::LostMetaLog)),
             Fault::ShortControl => self.shorten_control_log(),
             Fault::BadSector => self.damage_sectors(disk),

@@ -120,6 +120,7 @@ impl World {
                     shards: SHARDS,
                     snapshot_entries: self.snapshot_entries,
                     traced: self.traced,
+                    meta_bytes: self.meta_bytes,
                     follower_fetching: self.follower_fetching,
                 },
                 &identity,
@@ -131,8 +132,7 @@ impl World {
                     if self.indexes_often {
                         broker.shards.iter_mut().for_each(|shard| shard.limit_unindexed_bytes(500));
                     }
-                    let ruined = std::mem::take(&mut self.hosts[at].control_ruined);
-                    if broker.rebuilt && !ruined {
+                    if broker.rebuilt && !self.hosts[at].control_ruined {
                         self.wrong.push(format!("broker {at} rebuilds a control partition that is whole"));
                     }
                     self.begin_time(at, &broker.newest_dates);
@@ -316,6 +316,8 @@ impl World {
         self.network.forget(at);
         let host = &mut self.hosts[at];
         if let Some(broker) = host.broker.take() {
+            // Until the control log has been written again, a later start may be the first to notice its damage.
+            host.control_ruined &= !broker.probe(PartitionId::CONTROL).is_some_and(|probe| probe.ready);
             let (journal, counts) = (broker.journal_stats(), &mut self.coverage.counts);
             counts.add("journaled writes", journal.writes);
             counts.add("index jobs", broker.disk_work.index_jobs);

@@ -64,7 +64,7 @@ pub(crate) enum Said {
     /// A farewell, or something else whose answer changes nothing.
     Leave,
     /// A request of the classic protocol, at a tick, and what was known to be committed then.
-    Classic { tick: u64, known: Known },
+    Classic { tick: u64, known: Known, is_join: bool },
     /// The question what the members of a group share out by themselves.
     Describe,
 }

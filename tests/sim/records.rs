@@ -37,9 +37,12 @@ impl Records {
     /// Every replica must be able to serve all its committed records.
     fn check_readable(&self, at: usize) -> Result<(), String> {
         let Some(broker) = &self.0.hosts[at].broker else { return Ok(()) };
-        for id in (0..PARTITIONS as u32).map(partition_id).filter(|id| self.0.rotten.contains_key(id)) {
+        for id in (0..PARTITIONS as u32).map(partition_id) {
             let Some(view) = broker.views.get(&id).filter(|_| broker.probe(id).is_some()) else { continue };
             let Some(published) = &view.published else { continue };
+            if !published.ready && broker.probe(id).is_some_and(|probe| probe.leads) {
+                return Err(format!("broker {at} leads {id}, but serves no reader"));
+            }
             let mut next = published.log_start;
             while next < published.committed {
                 match view.reader.read(next, published.committed, usize::MAX, true) {

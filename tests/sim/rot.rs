@@ -6,13 +6,13 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use caudal_broker::ids::{PartitionId, ReplicaId};
+use caudal_broker::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker::log::{Fs, MetaLog, OpenMode, Pace, Reader, Voters, journal, paths};
 use caudal_broker::state::Request;
 use caudal_harness::lying_fs::Crash;
 
 use crate::agreement::{catalog, partitions};
-use crate::broker::{Broker, META_BYTES};
+use crate::broker::Broker;
 use crate::hosts::{node, said};
 use crate::replies::Waiting;
 use crate::world::{PARTITIONS, World, partition_id};
@@ -88,6 +88,8 @@ impl World {
             }
             self.note_damage(at, &all);
             self.forgetful = Some(at);
+        } else {
+            self.agreement.forget_leaders();
         }
         self.ruin_records(at).expect("the meta log can be damaged");
         self.coverage.counts.add("lost meta logs", 1);
@@ -109,6 +111,10 @@ impl World {
             self.lose_meta_log(0);
         }
         self.crash_as(0, Crash::ProcessDies);
+        // Guarantee 9: a loss beyond the durable mark looks like an incomplete write, so the indexes are used again.
+        let mut records = MetaLog::peek(&*self.hosts[0].fs, root()).unwrap_or_default();
+        let mark = records.remove(&PartitionId::CONTROL).unwrap_or_default().durable_index;
+        self.agreement.forget_from(PartitionId::CONTROL, Index(mark).next());
         self.ruin_control(0).expect("the control partition can be damaged");
         self.hosts[0].control_ruined = true;
         self.coverage.counts.add("lost control logs", 1);
@@ -297,7 +303,7 @@ impl World {
     /// by a leader of a term that is not older.
     fn can_be_missed(&self, at: usize, id: PartitionId) -> bool {
         let fs = Arc::clone(&self.hosts[at].fs) as Arc<dyn Fs>;
-        let Ok(meta) = MetaLog::open_with(fs, root(), META_BYTES) else { return false };
+        let Ok(meta) = MetaLog::open_with(fs, root(), self.meta_bytes) else { return false };
         let Some(meta) = meta.partitions().get(&id).filter(|meta| !meta.removed) else { return false };
         let three = |voters: &Voters| {
             voters.voters.len() >= 3

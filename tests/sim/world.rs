@@ -9,6 +9,7 @@ use caudal_broker::state::{NewTopic, Request};
 use caudal_harness::history::{Event, Partition, RecordId};
 
 use crate::agreement::Agreement;
+use crate::broker::META_BYTES;
 use crate::coverage::Coverage;
 use crate::faults::budget::Budget;
 use crate::hosts::{Host, identity, node};
@@ -69,6 +70,7 @@ pub(crate) struct World {
     /// Whether outputs and disks are hashed for the digest.
     pub(crate) traced: bool,
     pub(crate) snapshot_entries: u64,
+    pub(crate) meta_bytes: u64,
     /// The record that followers have served at each offset.
     pub(crate) served_by_followers: BTreeMap<(Partition, i64), RecordId>,
     pub(crate) steps: u64,
@@ -138,6 +140,7 @@ impl World {
             allows_trims: true,
             traced: false,
             snapshot_entries: 6,
+            meta_bytes: META_BYTES,
             served_by_followers: BTreeMap::new(),
             steps: 0,
             ticks: 0,
@@ -275,6 +278,7 @@ impl World {
             self.take_replies(at);
         }
         self.wrong.extend(self.agreement.check(&self.hosts).err());
+        self.check_nothing_is_given_up();
         self.coverage.look(&self.hosts);
         if self.founders > 3 {
             self.switch_off();

@@ -194,6 +194,44 @@ impl World {
         is_settled && sync(1).is_ok() && sync(2).is_ok()
     }
 
+    pub(super) fn flip_shared_files(&mut self, at: usize) {
+        if !self.is_working(at) {
+            return;
+        }
+        self.crash_as(at, Crash::ProcessDies);
+        let root = Path::new(ROOT);
+        let fs = &self.hosts[at].fs;
+        let meta_paths = [1, 2].map(|sequence| paths::meta_path(root, sequence));
+        for path in meta_paths.into_iter().chain(paths::journal_paths(root)) {
+            let position = self.faults.below(1500);
+            let mut byte = [0];
+            let read = fs.open(&path, OpenMode::Read).and_then(|file| file.read_at(&mut byte, position));
+            // A zero may be unused space.
+            if read.is_ok() && byte != [0] {
+                tracing::info!("damage: a bit at {position} of {} on host {at}", path.display());
+                fs.flip(&path, position, 1 << self.faults.below(8)).expect("the file exists");
+            }
+        }
+        self.start(at);
+    }
+
+    /// The budget leaves a copy of every record, so no leader may tell a reader to skip one.
+    pub(crate) fn check_nothing_is_given_up(&mut self) {
+        for &id in self.rotten.keys() {
+            for at in self.damage.hosts(id) {
+                let leads = self.probe(at, id).is_some_and(|probe| probe.ready);
+                let Some(reader) = self.reader_at(at, id).filter(|_| leads) else { continue };
+                for range in reader.damaged_and_lost().1 {
+                    if range.last >= reader.log_start() && reader.lost_at(range.last).is_some() {
+                        self.wrong.push(format!(
+                            "broker {at} gives up records of {id} that have a copy: {range:?}"
+                        ));
+                    }
+                }
+            }
+        }
+    }
+
     fn choose_frames<'a>(&mut self, frames: &'a [Frame], aim: Aim) -> Vec<&'a Frame> {
         let Some(first) = frames.first() else { return Vec::new() };
         let count = frames.len() as u64;

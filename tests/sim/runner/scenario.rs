@@ -51,6 +51,8 @@ pub(crate) struct Scenario {
     pub(crate) indexes_often: bool,
     /// Segments are rolled by age, so replicas get different boundaries. Some workloads always do that.
     pub(crate) rolls_by_age: bool,
+    /// The size at which the meta log is rewritten.
+    pub(crate) meta_bytes: u64,
     pub(crate) steps: u64,
     /// The average distance between two faults.
     pub(crate) steps_per_fault: u64,
@@ -86,6 +88,7 @@ impl Scenario {
             follower_fetching: brokers > 1 && rng.once_in(5),
             indexes_often: rng.once_in(5),
             rolls_by_age: rng.once_in(2),
+            meta_bytes: rng.pick(&[4096, 16_384, 65_536]),
             steps: scale * rng.weighted(&[(250, 4), (500, 3), (1000, 1)]),
             steps_per_fault: scale * rng.pick(&[20, 40, 80]),
             steps_per_relief: scale * rng.pick(&[5, 15, 40]),
@@ -126,6 +129,7 @@ impl Scenario {
         world.switches_durability = self.durability == Durability::Changing;
         world.follower_fetching = self.follower_fetching;
         world.indexes_often = self.indexes_often;
+        world.meta_bytes = self.meta_bytes;
         world.traced = self.is_hashed;
         if self.rolls_by_age {
             world.settings.push(("segment.ms", "1000"));

@@ -155,6 +155,7 @@ impl Cluster {
     fn start(&mut self, at: usize) {
         let (seed, now) = (self.layout.seed, self.now());
         let profile = Profile {
+            meta_bytes: crate::broker::META_BYTES,
             seed: self.rng.next(),
             rests: !seed.is_multiple_of(7),
             shards: if seed.is_multiple_of(11) { 2 } else { 1 },
