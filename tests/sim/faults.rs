@@ -1,7 +1,8 @@
 //! The kinds of faults, and those that affect processes, clocks and the network.
 
 pub(crate) mod budget;
-mod damage;
+pub(crate) mod damage;
+mod episodes;
 mod handovers;
 mod stored_log;
 
@@ -51,6 +52,10 @@ pub(crate) enum Fault {
     BadSector,
     /// The same on both sides of the log start, in a segment that begins earlier than those of the other replicas.
     TrimmedBadSector,
+    /// Bad sectors in neighbouring entries on all replicas at once.
+    ScatteredBadSectors,
+    /// A bad sector among the entries that a running leader could not commit.
+    UncommittedBadSector,
     /// An old bad sector, and one above the durable mark, in entries that only one other replica has.
     BadTail,
     /// A file that the cleaner has written changes or vanishes. Its workload injects this.
@@ -58,7 +63,7 @@ pub(crate) enum Fault {
 }
 
 /// Each kind with its usual weight.
-pub(crate) const FAULTS: [(Fault, u64); 25] = [
+pub(crate) const FAULTS: [(Fault, u64); 27] = [
     (Fault::Crash, 4),
     (Fault::Shutdown, 1),
     (Fault::PowerCut, 4),
@@ -82,6 +87,8 @@ pub(crate) const FAULTS: [(Fault, u64); 25] = [
     (Fault::ShortControl, 1),
     (Fault::BadSector, 5),
     (Fault::TrimmedBadSector, 1),
+    (Fault::ScatteredBadSectors, 4),
+    (Fault::UncommittedBadSector, 2),
     (Fault::BadTail, 1),
     (Fault::BadCleanFile, 1),
 ];
@@ -112,6 +119,8 @@ impl Fault {
                 brokers == 1 && (is_synced || !scenario.has(Fault::LostMetaLog))
             }
             Fault::BadSector | Fault::TrimmedBadSector => keeps_copies,
+            Fault::ScatteredBadSectors => keeps_copies && scenario.bad_disk.is_none(),
+            Fault::UncommittedBadSector => brokers == 3 && is_synced,
             Fault::BadCleanFile => keeps_copies && workload == WorkloadKind::Compaction,
         }
     }
@@ -150,6 +159,8 @@ impl Runner<'_> {
             Fault::ShortControl => self.shorten_control_log(),
             Fault::BadSector => self.damage_sectors(disk),
             Fault::TrimmedBadSector => self.damage_trimmed_segment(disk),
+            Fault::ScatteredBadSectors => self.damage_all_replicas(),
+            Fault::UncommittedBadSector => self.damage_uncommitted_entries(disk),
             Fault::BadTail => self.damage_tail(disk),
             Fault::BadCleanFile => {}
         }
@@ -175,7 +186,9 @@ impl World {
             3 => self.resume(),
             4 => self.network.heal(),
             5 => self.reconnect(),
-            _ => self.scrub_damaged_logs(at),
+            // A scrub is slow, so a reader or a replica usually meets the damage first.
+            _ if self.faults.once_in(4) => self.scrub_damaged_logs(at),
+            _ => {}
         }
     }
 

@@ -23,6 +23,10 @@ pub(crate) const FRAMES_AT: u64 = 4096;
 /// The kinds of damage in [`World::ruin_journal`].
 pub(crate) const JOURNAL_DAMAGES: u64 = 3;
 
+/// The kinds of damage in [`World::ruin_log`].
+const LOG_DAMAGES: u64 = 5;
+const TRUNCATED_LOG: u64 = 2;
+
 fn root() -> &'static Path {
     Path::new("/data")
 }
@@ -63,13 +67,15 @@ impl World {
 
     pub(crate) fn lose_log(&mut self, at: usize) {
         let id = partition_id(self.decay.below(PARTITIONS as u64) as u32);
-        if self.probe(at, id).is_none() || !self.write_back(at) {
+        let kind = self.decay.below(LOG_DAMAGES);
+        // A replay could restore all entries up to the durable mark, and so hide the loss of later ones (guarantee 9).
+        if self.probe(at, id).is_none() || (kind == TRUNCATED_LOG && !self.write_back(at)) {
             return;
         }
         self.crash(at);
         if self.can_be_missed(at, id) && self.damage.expend(id, at) {
             self.note_damage(at, &[id]);
-            self.ruin_log(at, id).expect("the log can be damaged");
+            self.ruin_log(at, id, kind).expect("the log can be damaged");
             self.coverage.counts.add("lost logs", 1);
         }
     }
@@ -191,7 +197,8 @@ impl World {
             return Ok(()); // it was never made
         }
         if self.decay.once_in(2) {
-            return self.ruin_log(at, PartitionId::CONTROL);
+            let kind = self.decay.below(LOG_DAMAGES);
+            return self.ruin_log(at, PartitionId::CONTROL, kind);
         }
         for name in fs.list(&home)?.into_iter().filter(|name| paths::snapshot_index(name).is_some()) {
             fs.remove_file(&home.join(name))?;
@@ -200,19 +207,18 @@ impl World {
     }
 
     /// One log is gone, or all of it but its beginning; two of its files have each other's names; a bit of it has changed.
-    fn ruin_log(&mut self, at: usize, id: PartitionId) -> std::io::Result<()> {
+    fn ruin_log(&mut self, at: usize, id: PartitionId, kind: u64) -> std::io::Result<()> {
         let fs = Arc::clone(&self.hosts[at].fs);
         let home = paths::partition_home(root(), id);
         let segments = segments(&*fs, &home)?;
         let some = segments[self.decay.below(segments.len() as u64) as usize].clone();
-        let kind = self.decay.below(5);
         tracing::info!("damage: the log of {id} on host {at}, kind {kind}, {}", some.display());
         match kind {
             0 | 1 => {
                 fs.remove_dir_all(&home)?;
                 return fs.sync_dir(&paths::topic_dir(root(), id.topic));
             }
-            2 => {
+            TRUNCATED_LOG => {
                 for behind in &segments[1..] {
                     fs.remove_file(behind)?;
                 }

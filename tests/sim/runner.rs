@@ -1,5 +1,6 @@
 //! One seeded run: a workload takes its steps while faults are injected, and then the cluster must heal.
 
+mod availability;
 pub(crate) mod fixed;
 pub(crate) mod healing;
 mod narrator;
@@ -86,6 +87,10 @@ impl Runner<'_> {
         // While replicas move, any broker can be needed for a majority.
         if scenario.brokers > 1 && !scenario.has(Fault::Operator) {
             healing::require_progress_of_majority(cluster);
+        }
+        if let Some(at) = scenario.bad_disk.filter(|_| scenario.tests_availability()) {
+            healing::settle(cluster, "without a restart");
+            availability::require_commits_despite_damage(cluster, at);
         }
         healing::heal(cluster);
 

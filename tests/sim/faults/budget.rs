@@ -9,6 +9,8 @@ use caudal_broker::ids::{Index, PartitionId, ReplicaId};
 
 #[derive(Default)]
 pub(crate) struct Budget {
+    /// Otherwise bad sectors in records make no host expendable, which would spare all others.
+    pub(crate) has_one_bad_disk: bool,
     expendable: BTreeMap<PartitionId, usize>,
     kept: Vec<(PartitionId, Index, usize)>,
     /// The newest replica id at the time when each log was last damaged.

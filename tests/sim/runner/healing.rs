@@ -121,7 +121,7 @@ pub(crate) fn restart_and_finish(cluster: &mut dyn Healing) {
     }
 }
 
-fn settle(cluster: &mut dyn Healing, phase: &str) {
+pub(super) fn settle(cluster: &mut dyn Healing, phase: &str) {
     tracing::info!("the cluster must settle {phase}");
     let mut narrator = Narrator::default();
     let mut unfinished = String::new();
@@ -143,7 +143,7 @@ fn settle(cluster: &mut dyn Healing, phase: &str) {
     cluster.world().wrong.push(format!("{phase}: {unfinished}"));
 }
 
-fn pulse(cluster: &mut dyn Healing, narrator: &mut Narrator) {
+pub(super) fn pulse(cluster: &mut dyn Healing, narrator: &mut Narrator) {
     cluster.calm_pulse();
     let world = cluster.world();
     if world.wrong.is_empty() {

@@ -117,6 +117,11 @@ impl Scenario {
         self.faults.iter().map(|(kind, _)| *kind)
     }
 
+    /// Whether the bad disk is damaged once more after the other faults have ended.
+    pub(super) fn tests_availability(&self) -> bool {
+        self.workload == WorkloadKind::Records && self.brokers == 3 && self.has(Fault::BadSector)
+    }
+
     pub(super) fn choose_fault(&self, rng: &mut Rng) -> Fault {
         rng.weighted(&self.faults)
     }
@@ -130,6 +135,7 @@ impl Scenario {
         world.follower_fetching = self.follower_fetching;
         world.indexes_often = self.indexes_often;
         world.meta_bytes = self.meta_bytes;
+        world.damage.has_one_bad_disk = self.bad_disk.is_some();
         world.traced = self.is_hashed;
         if self.rolls_by_age {
             world.settings.push(("segment.ms", "1000"));

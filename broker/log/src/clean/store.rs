@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
 use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_base::mark;
 use caudal_broker_fs::Cached;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -215,6 +216,7 @@ fn read_files(fs: &dyn Fs, home: &Path, partition: PartitionId) -> Result<(Vec<C
     for name in fs.list(home).map_err(OpenError::io(home))? {
         let path = home.join(&name);
         if name.strip_suffix(".tmp").and_then(paths::clean_number).is_some() {
+            mark!("cleaner: an unfinished file is deleted");
             fs.remove_file(&path).map_err(OpenError::io(&path))?;
         }
         let Some(number) = paths::clean_number(&name) else { continue };
@@ -231,6 +233,7 @@ fn read_files(fs: &dyn Fs, home: &Path, partition: PartitionId) -> Result<(Vec<C
                 return Err(OpenError::Frame { path, why: error.to_string() });
             }
         };
+        mark!("cleaner: a file without a summary is set aside");
         set_aside(fs, &path, why).map_err(OpenError::io(&path))?;
     }
     if !files.is_empty() {

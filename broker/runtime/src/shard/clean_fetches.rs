@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use caudal_broker_base::ids::{Offset, PartitionId, ReplicaId};
+use caudal_broker_base::mark;
 use caudal_broker_log::{
     CleanError, CleanPlan, CleanProgress, CleanWriter, OffsetRange, ReadError, Reader, pack_batches,
     unpack_batches,
@@ -103,6 +104,7 @@ impl Shard {
             progress.missing[(ticks / REPAIR_RETRY_TICKS) as usize % progress.missing.len()]
         });
         if let Some(range) = not_lost.or(again) {
+            mark!("cleaner: missing records are fetched");
             self.start_fetch(partition, range, progress);
             self.request_next(now, partition);
         }
@@ -181,6 +183,7 @@ impl Shard {
         if let Some(source) = source {
             return fetch.asked.push(source);
         }
+        mark!("cleaner: no reachable replica has the missing records");
         let lost = OffsetRange { first, last: Offset(fetch.lacking_to.0 - 1) };
         fetch.next = first;
         let lacking = std::mem::take(&mut fetch.lacking);

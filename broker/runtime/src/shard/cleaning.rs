@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId};
+use caudal_broker_base::mark;
 use caudal_broker_log::{CleanError, CleanPlan, CleanProgress, CleanWriter, Fatal, OffsetRange, paths};
 use caudal_broker_node::{CleanOrder, CleanOutput, LogEvent, Now};
 use caudal_broker_state::TopicConfig;
@@ -148,6 +149,7 @@ impl Shard {
         }
         open.log.set_compacted();
         if order.differs {
+            mark!("cleaner: the records differ from those of the majority");
             tracing::error!(%partition, "the compacted records on this broker differ from those of a majority of the replicas; fetching them again");
             open.log.distrust_clean_files();
         }
