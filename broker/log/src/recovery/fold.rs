@@ -10,6 +10,7 @@ use super::survey::{First, SegmentFile};
 use super::{OpenError, Pages, Tip};
 use crate::contents::{Contents, OtherEntry};
 use crate::damage::Hole;
+use crate::disk::present;
 use crate::pages::From;
 use crate::producers::ProducerFold;
 use crate::scan::{ScanEnd, scan};
@@ -108,6 +109,10 @@ impl<'a> Fold<'a> {
                 let is_exact = self.holes.is_empty() && contents.holes.is_empty();
                 if is_exact || !self.meta.can_be_quarantined(header.partition) {
                     footer::write(self.fs, self.dir, &header, &contents);
+                } else if !contents.holes.is_empty() {
+                    // Readers must not use an older one, which does not lead past the holes.
+                    let path = paths::index_path(self.dir, header.sequence);
+                    present(self.fs.remove_file(&path)).map_err(OpenError::io(&path))?;
                 }
                 contents
             }

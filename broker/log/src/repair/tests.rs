@@ -438,6 +438,16 @@ fn damage_on_both_sides_of_a_segment_boundary_is_repaired() {
 }
 
 #[test]
+fn a_log_opens_although_an_index_file_hides_a_damaged_uncommitted_header() {
+    let (mut rig, entries) = filled();
+    replicate(&mut rig);
+    rig.mark();
+    rig.damage(2, rig.frames(2)[1].0, |bytes| bytes[..32].fill(1));
+    assert_eq!(restart(&mut rig).holes.len(), 1);
+    assert_eq!(repair(&mut rig, &entries), 1);
+}
+
+#[test]
 fn a_damaged_log_lends_all_its_intact_entries() {
     let (rig, entries, index) = damaged(true);
     let stretch = rig.log.stretch_with(index).unwrap();
