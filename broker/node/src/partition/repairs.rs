@@ -116,6 +116,9 @@ impl Partition {
                 self.send_to(next.replica, peer::Class::Control, election_call(live.replica.term()), shard);
             }
         }
+        if let Some(index) = self.commit_to_keep() {
+            shard.outputs.push_back(Output::Commit { partition: self.id, index });
+        }
         self.end(&Refusal::UnknownOutcome, shard);
         self.incarnation = 0;
         shard.outputs.push_back(Output::Reopen { partition: self.id });

@@ -89,6 +89,9 @@ impl Partition {
                     .producers
                     .first_unstable()
                     .map_or(view.high_watermark, |first| first.min(view.high_watermark));
+                // A replica that was opened again does not know yet which transactions ended below its earlier watermark.
+                let is_behind = !view.current && live.high_watermark.offset() < view.high_watermark;
+                let stable = if is_behind { view.last_stable } else { stable };
                 view.last_stable = stable.max(view.log_start.min(view.high_watermark));
             }
         }

@@ -116,6 +116,10 @@ impl Shard {
     fn end_pass(&mut self, now: Now, partition: PartitionId, peers: &RepairPeers) {
         let Some((repair, mut fetch)) = self.take_fetch(partition) else { return };
         let Some(open) = self.logs.get(&partition) else { return };
+        if repair.stretch.last_index() < open.log.start().first_index {
+            // This replica has deleted the segment too.
+            return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+        }
         let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
         // The earliest start keeps the most entries here.
         let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
