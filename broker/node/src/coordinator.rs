@@ -146,6 +146,15 @@ impl Coordinator {
         self.groups.snapshot_due(partition, entries, have)
     }
 
+    pub(super) fn snapshot_up_to(
+        &mut self,
+        partition: PartitionId,
+        replica: &Replica,
+        last: Index,
+    ) -> Option<Output> {
+        self.groups.snapshot_up_to(partition, replica, last)
+    }
+
     /// Called when a requested snapshot is durable, or failed for lack of space.
     pub(super) fn snapshot_done(&mut self, index: Index, done: bool) {
         self.groups.snapshot_done(index, done);

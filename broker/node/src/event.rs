@@ -238,6 +238,8 @@ pub enum LogEvent {
         to: ReplicaId,
         range: peer::CleanRange,
     },
+    /// Commands up to this index are damaged: a snapshot must replace them.
+    SnapshotWanted(Index),
     /// A requested snapshot is durable, or failed for lack of space.
     SnapshotDone {
         index: Index,

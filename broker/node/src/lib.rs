@@ -262,6 +262,12 @@ impl Node {
     fn log_event(&mut self, now: Now, id: PartitionId, event: LogEvent, disk: &mut dyn DiskSpace) {
         match &event {
             LogEvent::Persisted { .. } => self.shard.demotion.disk.moved(),
+            LogEvent::SnapshotWanted(last) if id == PartitionId::CONTROL => {
+                let replica = self.partitions.get(&id).and_then(Partition::replica);
+                if let Some((control, replica)) = self.control.as_mut().zip(replica) {
+                    self.shard.outputs.extend(control.catalog.snapshot_up_to(id, replica, *last));
+                }
+            }
             LogEvent::SnapshotDone { index, done } if id == PartitionId::CONTROL => {
                 if let Some(control) = &mut self.control {
                     control.catalog.snapshot_done(*index, *done);

@@ -8,6 +8,7 @@ use caudal_broker_base::ids::{Index, PartitionId, Term};
 use caudal_broker_log::Entry;
 
 use super::event::{Output, ReplicaStart};
+use crate::consensus::Replica;
 use crate::limits::SNAPSHOT_LOG_BYTES;
 
 /// A state that committed commands change.
@@ -116,6 +117,24 @@ impl<S: State> Replicated<S> {
         let (data, index, term) = self.to_snapshot();
         let cut = have().unwrap_or(index).clamp(self.snapshot.min(index), index);
         Some(Output::Snapshot { partition, index, term, data, cut })
+    }
+
+    /// The output that replaces the log up to `last` with a snapshot at once, if that is possible now.
+    pub(super) fn snapshot_up_to(
+        &mut self,
+        partition: PartitionId,
+        replica: &Replica,
+        last: Index,
+    ) -> Option<Output> {
+        if self.snapshot_asked || last <= self.snapshot || last > replica.applied() {
+            return None;
+        }
+        // The entries after the last command have not changed the state.
+        if last > self.applied {
+            self.applied_term = replica.term_of(last)?;
+            self.applied = last;
+        }
+        self.snapshot_due(partition, 0, || Some(last))
     }
 
     /// Called when a requested snapshot is durable, or failed for lack of space.

@@ -47,6 +47,12 @@ impl Partition {
                 live.start = start;
                 live.replica.compact(start.first_index);
             }),
+            LogEvent::SnapshotWanted(last) => {
+                let id = self.id;
+                if let Some(OpenReplica { coordinator: Some(coordinator), replica, .. }) = self.live_mut() {
+                    shard.outputs.extend(coordinator.snapshot_up_to(id, replica, last));
+                }
+            }
             LogEvent::SnapshotDone { index, done } => self.with_live(|live| {
                 if let Some(coordinator) = &mut live.coordinator {
                     coordinator.snapshot_done(index, done);

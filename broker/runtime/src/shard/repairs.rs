@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_log::{Built, Job, JobDone, OffsetRange, Progress, Rebuild, Stretch};
-use caudal_broker_node::{Now, producers_of};
+use caudal_broker_node::{LogEvent, Now, producers_of};
 use caudal_proto::peer;
 
 use self::fetching::Fetch;
@@ -323,6 +323,19 @@ impl Shard {
                 Owner::Unfinished(partition),
                 Job::Remove { partition, files: vec![file], lasting: false },
             );
+        }
+    }
+
+    /// A running state machine has the effects of its damaged commands in memory, so it needs no copy of them.
+    fn replace_with_snapshot(&mut self, now: Now, partition: PartitionId, stretch: &Stretch) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        mark!("repair: a snapshot replaces damaged commands");
+        open.log.put_off(stretch, self.ticks + REPAIR_RETRY_TICKS);
+        let last = stretch.last_index();
+        if last.0 <= open.meta.snapshot_index {
+            self.set_log_start(partition, open.log.start().log_start, last);
+        } else {
+            self.log_event(now, partition, LogEvent::SnapshotWanted(last));
         }
     }
 

@@ -128,3 +128,32 @@ fn a_truncation_after_a_damaged_entry_waits_for_the_repair() {
     scene.world.pulses(100);
     scene.assert_repaired(&receipts);
 }
+
+#[test]
+fn a_snapshot_replaces_commands_that_are_damaged_on_every_running_replica() {
+    let mut scene = Scene::new();
+    scene.partition = PartitionId::CONTROL;
+    // A regular snapshot may just have emptied the log.
+    let has_entries =
+        |scene: &Scene| scene.world.probe(0, scene.partition).is_some_and(|it| it.first <= it.last);
+    if !has_entries(&scene) {
+        scene.world.init_producer();
+        scene.world.pulses(10);
+    }
+    let last = scene.world.probe(0, scene.partition).expect("a replica").last;
+    for at in scene.hosts {
+        scene.damage(at, last, Part::Header);
+        scene.scrub(at);
+    }
+    scene.world.pulses(60);
+    for at in scene.hosts {
+        assert_eq!(scene.health(at), "");
+        scene.kill(at);
+        scene.world.start(at);
+    }
+    scene.world.pulses(60);
+    assert!(
+        scene.world.leader(scene.partition).is_some() && scene.world.is_acknowledged(partition_id(PARTITION))
+    );
+    assert!(scene.world.wrong.is_empty(), "{:?}", scene.world.wrong);
+}

@@ -120,6 +120,10 @@ impl Shard {
             // This replica has deleted the segment too.
             return self.remove_unfinished(partition, fetch.rebuild.as_deref());
         }
+        if partition.topic.holds_state() && !open.meta.is_alone() {
+            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.replace_with_snapshot(now, partition, &repair.stretch);
+        }
         let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
         // The earliest start keeps the most entries here.
         let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
@@ -136,7 +140,7 @@ impl Shard {
             return self.adopt_start(partition, repair, fetch.rebuild.as_deref(), start);
         }
         if let Verdict::LostTo(last) = verdict
-            && let Some(rebuild) = fetch.rebuild.take_if(|_| !partition.topic.holds_state())
+            && let Some(rebuild) = fetch.rebuild.take()
         {
             let lost = open.log.with_terms((fetch.run.0, last));
             self.work_on(partition, Work::GoOnWithout { number: repair.number, rebuild, lost });
