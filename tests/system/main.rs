@@ -9,6 +9,7 @@ mod access;
 mod aged;
 mod any_broker;
 mod backup;
+mod bad_sectors;
 mod balancer;
 mod batches;
 mod budgets;

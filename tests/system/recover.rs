@@ -170,7 +170,7 @@ fn repaired(cluster: &Cluster, at: usize) {
 }
 
 /// Lets a broker lead the partition.
-fn lead(cluster: &Cluster, at: usize) {
+pub(crate) fn lead(cluster: &Cluster, at: usize) {
     let node = cluster.brokers[at].node();
     wait::until(&format!("node {node} leads"), || {
         if cluster.leader(TOPIC, 0) == at {
