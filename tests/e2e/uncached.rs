@@ -6,16 +6,16 @@ use std::time::Duration;
 use caudal_broker::log::limits::FRESH_TAIL_MS;
 use caudal_harness::{Fixture, wait};
 use caudal_proto::v1::list_offsets_item::At;
+use caudal_test_features::directory_on_disk;
 use caudal_tests::api::Stage;
 use caudal_tests::disk::holding;
 use caudal_tests::http::{get, scrape};
 use caudal_tests::kafka::client::Client;
 use caudal_tests::{console, kinesis, pubsub};
-use rustix::fs::{Advice, fadvise, fstatfs};
+use rustix::fs::{Advice, fadvise};
 
 const PARTITIONS: i32 = 4;
 const VALUE_BYTES: usize = 300_000;
-const TMPFS: i64 = 0x0102_1994;
 
 /// Each has a topic of this name.
 const READERS: [&str; 6] = ["kafka", "fetch", "stream", "http", "offset", "time"];
@@ -64,17 +64,13 @@ fn disk_reads(stage: &Stage) -> (usize, usize) {
     (shards.map(|shard| read_bytes(&shard)).sum(), read_bytes(&process))
 }
 
-/// Evicts the files with this text from the page cache. Returns `false` if they exist only there.
-fn evict(stage: &Stage, text: &str) -> bool {
+/// Evicts the files with this text from the page cache.
+fn evict(stage: &Stage, text: &str) {
     for (path, _) in holding(stage.data(), text) {
         let file = File::open(path).unwrap();
-        if fstatfs(&file).unwrap().f_type == TMPFS {
-            return false;
-        }
         file.sync_all().unwrap();
         fadvise(&file, 0, None, Advice::DontNeed).unwrap();
     }
-    true
 }
 
 async fn assert_other_threads_load(stage: &Stage, reader: &str, read: impl Future<Output = ()>) {
@@ -97,7 +93,9 @@ fn charged_bytes(stage: &Stage) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_threads_load_evicted_tails_and_only_those_are_charged() {
-    let stage = Stage::of(Fixture::new().listener("kafka").setting("shards=2")).await;
+    let stage =
+        Stage::of(Fixture::new().in_directory(directory_on_disk()).listener("kafka").setting("shards=2"))
+            .await;
     for topic in READERS.into_iter().chain(["cached"]) {
         fill(&stage, topic).await;
     }
@@ -110,9 +108,7 @@ async fn other_threads_load_evicted_tails_and_only_those_are_charged() {
     assert_eq!(charged_bytes(&stage), 0.0);
 
     for reader in READERS {
-        if !evict(&stage, &format!("of-{reader}-")) {
-            return;
-        }
+        evict(&stage, &format!("of-{reader}-"));
         assert_other_threads_load(&stage, reader, read(&stage, reader, reader)).await;
     }
     // The four readers of records; lookups are not charged.
@@ -122,7 +118,7 @@ async fn other_threads_load_evicted_tails_and_only_those_are_charged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_threads_load_evicted_tails_for_kinesis_pubsub_queues_and_the_console() {
-    let (stage, stream) = kinesis::start(1).await;
+    let (stage, stream) = kinesis::start_with(Fixture::new().in_directory(directory_on_disk()), 1).await;
     let subscriber = pubsub::Client::to(&stage.broker);
     subscriber.create_topic(pubsub::TOPIC).await.unwrap();
     subscriber.subscribe(pubsub::subscription()).await.unwrap();
@@ -137,9 +133,7 @@ async fn other_threads_load_evicted_tails_for_kinesis_pubsub_queues_and_the_cons
     wait::pause_async(Duration::from_millis(FRESH_TAIL_MS + 100)).await;
 
     for reader in ["kinesis", "pubsub", "queue", "console"] {
-        if !evict(&stage, &format!("of-{reader}-")) {
-            return;
-        }
+        evict(&stage, &format!("of-{reader}-"));
         let read = async {
             match reader {
                 "kinesis" => assert_eq!(stream.read(0).await.len(), 1),

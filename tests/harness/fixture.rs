@@ -89,6 +89,11 @@ impl Fixture {
         Fixture { launcher, ..self }
     }
 
+    /// Creates the temporary directory in `parent` instead of `TMPDIR`.
+    pub fn in_directory(self, parent: PathBuf) -> Fixture {
+        Fixture { parent, ..self }
+    }
+
     /// For a test of balancing, which fills no disk beyond 70 percent. If the temporary directory is too full, the data is in memory.
     #[track_caller]
     pub fn with_free_disk_space(self) -> Fixture {

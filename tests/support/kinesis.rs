@@ -18,7 +18,11 @@ pub const ARN: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
 
 /// A broker with the stream `orders`.
 pub async fn start(shards: usize) -> (Stage, Client) {
-    let stage = Stage::with(&[LISTEN, crate::kafka::LISTEN]).await;
+    start_with(Fixture::new(), shards).await
+}
+
+pub async fn start_with(fixture: Fixture, shards: usize) -> (Stage, Client) {
+    let stage = Stage::of(fixture.settings(&[LISTEN, crate::kafka::LISTEN])).await;
     let client = Client::to(&stage.broker);
     client.ok("CreateStream", json!({"ShardCount": shards})).await;
     (stage, client)

@@ -127,7 +127,11 @@ pub(super) struct Rig {
 impl Rig {
     /// An empty log.
     pub(super) fn new(config: LogConfig) -> Rig {
-        let dir = tempfile::tempdir().unwrap();
+        Rig::new_in(&std::env::temp_dir(), config)
+    }
+
+    pub(super) fn new_in(parent: &std::path::Path, config: LogConfig) -> Rig {
+        let dir = tempfile::tempdir_in(parent).unwrap();
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
         let meta = MetaLog::open(fs.clone(), dir.path()).unwrap();
         let mut disk = Disk::new(fs.clone(), dir.path().to_owned(), meta);

@@ -82,7 +82,7 @@ mod tests {
     #[tokio::test]
     async fn another_thread_loads_what_was_evicted_while_a_client_did_not_read() {
         const BYTES: usize = 24 << 20;
-        let file = tempfile::NamedTempFile::new().unwrap();
+        let file = tempfile::NamedTempFile::new_in(caudal_test_features::directory_on_disk()).unwrap();
         std::fs::write(&file, vec![7; BYTES]).unwrap();
         file.as_file().sync_all().unwrap();
         let map = DiskFs.open(file.path(), OpenMode::Read).unwrap().map(BYTES as u64).unwrap();

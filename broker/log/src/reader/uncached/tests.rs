@@ -4,6 +4,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset};
+use caudal_test_features::directory_on_disk;
 use parking_lot::Mutex;
 use rustix::fs::Advice;
 
@@ -16,7 +17,8 @@ const MIB: usize = 1024 * 1024;
 
 /// About 7 MB in the active segment, which nothing has read yet.
 fn written() -> (Rig, Vec<Entry>) {
-    let mut rig = Rig::new(LogConfig { segment_bytes: 16 << 20, segment_ms: i64::MAX });
+    let mut rig =
+        Rig::new_in(&directory_on_disk(), LogConfig { segment_bytes: 16 << 20, segment_ms: i64::MAX });
     let mut script = Script::start();
     let entries = Vec::from_iter((0..700).map(|_| script.sized(3300)));
     rig.append(&entries);
@@ -24,14 +26,12 @@ fn written() -> (Rig, Vec<Entry>) {
     (rig, entries)
 }
 
-/// Evicts the segment's first bytes, or all of them. Returns `false` if the file system lives in the page cache, as tmpfs does.
-fn evict(rig: &Rig, bytes: Option<u64>) -> bool {
+/// Evicts the segment's first bytes, or all of them.
+fn evict(rig: &Rig, bytes: Option<u64>) {
     let reader = rig.log.reader();
     let file = std::fs::File::open(rig.segment(reader.newest_segment())).unwrap();
     rustix::fs::fadvise(&file, 0, bytes.and_then(NonZero::new), Advice::DontNeed).unwrap();
-    let is_in_memory = rustix::fs::fstatfs(&file).unwrap().f_type == 0x0102_1994;
-    assert!(is_in_memory || uncached_bytes(rig) > 0, "nothing was evicted");
-    !is_in_memory
+    assert!(uncached_bytes(rig) > 0, "nothing was evicted");
 }
 
 fn uncached_bytes(rig: &Rig) -> usize {
@@ -57,9 +57,7 @@ fn a_shard_reads_an_old_tail_only_while_it_is_cached() {
     let later_ms = entries[699].append_time + FRESH_TAIL_MS as i64;
     let range = |entry: usize| (entries[entry].base_offset, reader.written_end());
     let read = |entry| reader.read_tail(range(entry), ReadLimit::About(100_000), Visibility::ALL, later_ms);
-    if !evict(&rig, Some(4 * MIB as u64)) {
-        return;
-    }
+    evict(&rig, Some(4 * MIB as u64));
     let evicted = uncached_bytes(&rig);
     assert!(read(100).is_none() && reader.record_in_tail(range(100), later_ms).is_none());
     assert_eq!(uncached_bytes(&rig), evicted, "the attempts have read nothing");
@@ -75,9 +73,7 @@ fn a_read_touches_only_the_blocks_that_were_named_for_it() {
     let (from, end) = (entries[100].base_offset, reader.written_end());
     let cached = reader.uncached(from, MIB);
     assert!(cached.needed.is_empty() && cached.ahead.is_empty() && cached.until.is_none());
-    if !evict(&rig, None) {
-        return;
-    }
+    evict(&rig, None);
     let uncached = reader.uncached(from, MIB);
     assert!((MIB..2 * MIB).contains(&load(&uncached.needed)) && !uncached.is_tail);
     let left = uncached_bytes(&rig);
@@ -105,9 +101,7 @@ fn entries_and_scans_are_loaded_in_advance_too() {
     }
 
     let (rig, entries) = written();
-    if !evict(&rig, None) {
-        return;
-    }
+    evict(&rig, None);
     let loader = Arc::new(Counting::default());
     let reader = rig.log.reader().with_loader(Arc::clone(&loader) as Arc<dyn Loader>);
     let before = uncached_bytes(&rig);
