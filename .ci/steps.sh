@@ -18,6 +18,7 @@ exec </dev/null
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 scratch=$(mktemp -d)
 touch "$scratch/times" "$scratch/tests.log"
+usage="[--list | PART…]"
 names=()
 declare -A descriptions
 background_jobs=()
@@ -39,7 +40,7 @@ part() {
 select_parts() {
     local name
     if [ "${1:-}" = --list ] || [ "${1:-}" = --help ]; then
-        echo "usage: $0 [--list | PART…]"
+        echo "usage: $0 $usage"
         for name in "${names[@]}"; do printf '  %-20s %s\n' "$name" "${descriptions[$name]}"; done
         exit
     fi
@@ -51,7 +52,7 @@ select_parts() {
 }
 
 # run_part NAME: runs a part in a subshell and records its elapsed time, its CPU time and its result. It fails if it skips
-# anything, except advisories.
+# anything, except advisories, or if its filters for `cargo test` match no test.
 # Do not call it in a condition, where bash ignores `set -e`; `passed` tells the result.
 run_part() {
     local name=$1 began=$SECONDS log=$scratch/$1.output result=ok cpu
@@ -69,6 +70,9 @@ run_part() {
     set -e
     if grep -q '!!! SKIPPED' "$log" && [ "$result" = ok ]; then
         if [ "$name" = advisories ]; then result=skipped; else result="FAILED (it skipped a check)"; fi
+    fi
+    if [ "$result" = ok ] && grep -q '^test result: ok' "$log" && ! grep -q '^test result: ok. [1-9]' "$log"; then
+        result="FAILED (it ran no test)"
     fi
     cpu=$(awk -F '[ms ]+' '{ sum += 60 * ($1 + $3) + $2 + $4 } END { printf "%.0f", sum }' "$scratch/$name.cpu")
     echo "--- $name: $result, $((SECONDS - began)) s, $cpu s of CPU time"
@@ -108,16 +112,21 @@ join_background() {
 
 # --- the end of a run --------------------------------------------------------------------------------------------
 
-# The processes of this run that still exist, apart from this shell and the one that looks.
-left_behind() {
-    local dir pid
-    for dir in /proc/[0-9]*; do
-        pid=${dir#/proc/}
-        if [ "$pid" = "$$" ] || [ "$pid" = "$BASHPID" ]; then continue; fi
-        if tr '\0' '\n' 2>/dev/null <"$dir/environ" | grep -qx "CAUDAL_CI_RUN=$CAUDAL_CI_RUN"; then
-            echo "$pid"
-        fi
-    done 2>/dev/null
+# The processes that this run has started and that still exist.
+left_behind() { grep -lszxF "CAUDAL_CI_RUN=$CAUDAL_CI_RUN" /proc/[0-9]*/environ | cut -d/ -f3; }
+
+# Fails if there were any.
+kill_left_behind() {
+    local code=0 pid name
+    for pid in $(left_behind); do
+        name=$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") || continue
+        # The subshells of this loop have exited by now; a process that still has a command line was left behind.
+        if [ -z "$name" ] || ! kill -0 "$pid" 2>/dev/null; then continue; fi
+        echo "ci: left behind: $pid $name" >&2
+        kill -9 "$pid" 2>/dev/null || true
+        code=1
+    done
+    return "$code"
 }
 
 summary() {
@@ -135,17 +144,10 @@ summary() {
 }
 
 finish() {
-    local code=$? pid name
+    local code=$?
     trap - EXIT
     join_background || code=1
-    for pid in $(left_behind); do
-        name=$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") || continue
-        # The subshells of this loop have exited by now; a process that still has a command line was left behind.
-        if [ -z "$name" ] || ! kill -0 "$pid" 2>/dev/null; then continue; fi
-        echo "ci: left behind: $pid $name" >&2
-        kill -9 "$pid" 2>/dev/null || true
-        code=1
-    done
+    kill_left_behind || code=1
     summary
     if ! passed; then
         echo "ci: FAILED in: $(awk '/FAILED/ { print $5 }' "$scratch/times" | xargs)" >&2
