@@ -217,3 +217,22 @@ fn a_disk_that_takes_back_the_room_it_gave_ends_no_broker() {
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
     assert_eq!(world.agreement.disagreement(&world.hosts), None);
 }
+
+#[test]
+fn the_meta_log_is_rewritten_on_a_full_disk_after_a_power_cut() {
+    // The seed decides which unsynced changes survive.
+    for seed in 0..8 {
+        let mut world = World::new(seed, 1);
+        world.meta_bytes = 16_384;
+        world.found();
+        world.pulses(10);
+        world.crash_as(0, Crash::PowerDies);
+        let fs = &world.hosts[0].fs;
+        fs.set_quota(Some(fs.used()));
+        world.meta_bytes = 1;
+        world.start(0);
+        world.pulses(10);
+        assert!(world.wrong.is_empty(), "seed {seed}: {:?}", world.wrong);
+        assert!(world.leader(partition_id(0)).is_some());
+    }
+}

@@ -72,7 +72,9 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
     let cut = cut(&*file, &bytes, scan.end).and_then(|()| pages::clear(&*file, &unreadable, scan.end));
     cut.map_err(|e| at(&path, e))?;
     let room = rewrite_bytes + ROOM_AHEAD;
-    prepare_spare(&*fs, &other.path, room).map_err(|e| at(&other.path, e))?;
+    if prepare_spare(&*fs, &other.path, room).map_err(|e| at(&other.path, e))? {
+        fs.sync_dir(root).map_err(|e| at(root, e))?;
+    }
     let room = take_room(&*file, room, bytes.len() as u64).map_err(|e| at(&path, e))?;
     let synced_mark = synced_mark(&*fs, root, mark, &scan.partitions, scan.next)?;
     Ok(MetaLog {
@@ -111,7 +113,7 @@ fn synced_mark(
     written.map_err(|source| Error::Io { file: paths::meta_seen_path(root), source })
 }
 
-/// Creates both files and reserves their space; the first gets a header. Only the first need be durable.
+/// Creates both files and reserves their space; the first gets a header.
 fn create(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64, mark: SyncedMark) -> Result<MetaLog, Error> {
     let header = Header { sequence: 1, first_record: 1, live_bytes: 0 };
     let (head, chain) = header.encode();
@@ -310,10 +312,21 @@ pub(super) fn clear_header(file: &dyn File) -> io::Result<()> {
 }
 
 /// Reserves the space for the next rewrite now. If the disk is full, the rewrite will have to try.
-fn prepare_spare(fs: &dyn Fs, path: &Path, room: u64) -> io::Result<()> {
-    match open_or_create(fs, path).and_then(|file| take_room(&*file, room, 0)) {
-        Err(error) if !is_no_space(&error) => Err(error),
-        _ => Ok(()),
+///
+/// Returns whether the file is new or has grown. The caller must then sync the directory.
+fn prepare_spare(fs: &dyn Fs, path: &Path, room: u64) -> io::Result<bool> {
+    let prepared = open_or_create(fs, path).and_then(|file| {
+        let before = file.len()?;
+        let has_grown = take_room(&*file, room, 0)? > before;
+        // After a power cut, the disk may be too full to reserve the space again.
+        if has_grown {
+            file.sync()?;
+        }
+        Ok(has_grown)
+    });
+    match prepared {
+        Err(error) if is_no_space(&error) => Ok(false),
+        prepared => prepared,
     }
 }
 
