@@ -139,7 +139,7 @@ impl Runner<'_> {
             Fault::Shutdown => world.shut_down(at),
             Fault::PowerCut | Fault::FailedSync | Fault::FailedWrite => world.plan_disk_failure(at, fault),
             Fault::Blackout => world.black_out(),
-            Fault::BlackoutBeforeSync => self.cut_power_before_sync(),
+            Fault::BlackoutBeforeSync => world.cut_power_before_sync(),
             Fault::FullDisk => {
                 let fs = &world.hosts[at].fs;
                 fs.set_quota(Some(fs.used() + world.faults.below(200_000)));
@@ -163,16 +163,6 @@ impl Runner<'_> {
             Fault::UncommittedBadSector => self.damage_uncommitted_entries(disk),
             Fault::BadTail => self.damage_tail(disk),
             Fault::BadCleanFile => {}
-        }
-    }
-
-    /// Waits a little for its moment, which would seldom come by chance.
-    fn cut_power_before_sync(&mut self) {
-        for _ in 0..10 {
-            if self.world().shows_unsynced_records() {
-                return self.world().cut_power_of_most();
-            }
-            self.advance(1);
         }
     }
 }

@@ -34,12 +34,16 @@ impl World {
         self.ask_to_alter(key, value);
     }
 
-    pub(crate) fn shows_unsynced_records(&self) -> bool {
+    fn shows_unsynced_records(&self) -> bool {
         let views = self.hosts.iter().flat_map(|host| &host.broker).flat_map(|broker| broker.views.values());
         views.flat_map(|view| &view.published).any(|view| view.ready && view.high_watermark > view.committed)
     }
 
-    pub(crate) fn cut_power_of_most(&mut self) {
+    /// Most machines lose power, if a leader shows records that are not committed.
+    pub(crate) fn cut_power_before_sync(&mut self) {
+        if !self.shows_unsynced_records() {
+            return;
+        }
         for at in 0..self.hosts.len() {
             if !self.faults.once_in(6) {
                 self.crash_as(at, Crash::PowerDies);

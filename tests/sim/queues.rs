@@ -12,7 +12,7 @@ use crate::runner::fixed::{check, check_determinism, scenarios};
 use crate::runner::scenario::{Scenario, WorkloadKind};
 
 /// Checks fixed seeds, in which the usual events and `events` must occur.
-fn run(scenarios: impl Iterator<Item = Scenario>, runs: (u64, u64), events: &[&str]) {
+fn run(mut scenarios: impl Iterator<Item = Scenario>, runs: (u64, u64), events: &[&str]) {
     let usual = [
         "accepted",
         "expired",
@@ -29,7 +29,9 @@ fn run(scenarios: impl Iterator<Item = Scenario>, runs: (u64, u64), events: &[&s
         "compared snapshots",
     ];
     let required: Vec<_> = usual.iter().chain(events).map(|event| (*event, 25)).collect();
-    check(scenarios, runs, &required);
+    let each_kind_in_turn =
+        (0..chaos::KINDS).cycle().map_while(|kind| scenarios.find(|it| it.seed % chaos::KINDS == kind));
+    check(each_kind_in_turn, runs, &required);
 }
 
 #[test]

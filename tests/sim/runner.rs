@@ -79,6 +79,9 @@ impl Runner<'_> {
             if world.steps == scenario.steps || world.faults.once_in(scenario.steps_per_fault) {
                 let fault = scenario.choose_fault(&mut world.faults);
                 self.inject(fault);
+            } else if scenario.has(Fault::BlackoutBeforeSync) && world.faults.once_in(50) {
+                // Its moment is short, so it needs more attempts than other faults.
+                world.cut_power_before_sync();
             }
         }
 

@@ -26,19 +26,23 @@ pub(crate) fn workload(mut world: World) -> Chaos {
 
 /// Checks fixed seeds, in which the usual events and `events` must occur.
 fn run(scenarios: impl Iterator<Item = Scenario>, runs: (u64, u64), events: &[&str]) {
-    let usual = ["new commits", "old commits", "mixed commits", "aborts", "fenced", "late requests", "reads"];
+    let usual = ["new commits", "old commits", "aborts", "fenced", "late requests", "reads"];
     let required: Vec<_> = usual.iter().chain(events).map(|event| (*event, 50)).collect();
     check(scenarios, runs, &required);
 }
 
 #[test]
 fn transactions_are_atomic_on_one_broker() {
-    run(scenarios(WorkloadKind::Transactions, 1), (4, 40), &[]);
+    run(scenarios(WorkloadKind::Transactions, 1), (4, 40), &["mixed commits"]);
 }
 
 #[test]
 fn transactions_are_atomic_on_three_brokers() {
-    run(scenarios(WorkloadKind::Transactions, 3), (8, 80), &["late messages", "sent snapshots"]);
+    run(
+        scenarios(WorkloadKind::Transactions, 3),
+        (8, 80),
+        &["mixed commits", "late messages", "sent snapshots"],
+    );
 }
 
 #[test]

@@ -23,9 +23,11 @@ pub(crate) struct Chaos {
     has_wrong_clocks: bool,
 }
 
-/// Any six consecutive seeds have every kind of queue.
+/// The remainder of the seed chooses among so many kinds of queues.
+pub(super) const KINDS: u64 = 6;
+
 fn rules(seed: u64) -> Rules {
-    let (mut rng, kind) = (Rng::new(seed, "rules"), seed % 6);
+    let (mut rng, kind) = (Rng::new(seed, "rules"), seed % KINDS);
     Rules {
         lease_ms: 1000,
         attempts: rng.below(5) as u32,

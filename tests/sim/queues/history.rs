@@ -62,7 +62,10 @@ impl History {
             }
             self.states.insert(entry.index, self.reference.clone());
         }
-        for (index, data) in world.recorder.iter_mut().flat_map(|it| std::mem::take(&mut it.snapshots)) {
+        // A snapshot waits until its entries are known: a failing disk may not have returned them.
+        let known = self.states.keys().next_back().copied().unwrap_or_default();
+        let Some(recorder) = &mut world.recorder else { return Ok(()) };
+        for (index, data) in recorder.snapshots.extract_if(.., |(index, _)| *index <= known) {
             let groups = Groups::restore(&data).map_err(|error| error.to_string())?;
             require!(
                 self.states.get(&index) == Some(groups.queues()),
