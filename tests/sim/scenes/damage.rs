@@ -1,6 +1,7 @@
 //! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
 mod doubt;
+mod leaders;
 mod repairs;
 mod scene;
 

@@ -41,10 +41,6 @@ pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) 
     if blocked.is_empty() || is_majority(&|id| id == leader.id() || is_among(&others, id)) {
         return Vec::new();
     }
-    if is_majority(&|id| is_among(&blocked, id)) {
-        // A majority lacks the entries, so they are not committed, and the next leader truncates them.
-        return blocked;
-    }
     // The winner needs this replica's vote, and so its whole log. It then sends its own copy of the entries.
     others.into_iter().filter(|follower| follower.matched >= leader.last_index()).collect()
 }

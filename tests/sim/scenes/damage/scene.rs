@@ -1,4 +1,4 @@
-//! One partition on three brokers, whose entries can be damaged one by one.
+//! One replicated partition, whose entries can be damaged one by one.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub(super) const PARTITION: u32 = 0;
 pub(super) struct Scene {
     pub(super) world: World,
     pub(super) partition: PartitionId,
-    /// The first leader, and then its followers.
+    /// The first leader, and then two of its followers.
     pub(super) hosts: [usize; 3],
     replicas: [ReplicaId; 3],
 }
@@ -27,10 +27,13 @@ pub(super) enum Part {
 
 impl Scene {
     pub(super) fn new() -> Scene {
-        let world = three(false);
+        Scene::with_world(three(false))
+    }
+
+    pub(super) fn with_world(world: World) -> Scene {
         let partition = partition_id(PARTITION);
         let leader = world.leader(partition).expect("a leader");
-        let hosts = [0, 1, 2].map(|n| (leader + n) % 3);
+        let hosts = [0, 1, 2].map(|n| (leader + n) % world.hosts.len());
         let replicas = hosts.map(|at| world.probe(at, partition).expect("a replica").replica);
         Scene { world, partition, hosts, replicas }
     }
