@@ -65,7 +65,9 @@ impl Node {
         let Some(control) = &mut self.control else { return Ok(()) };
         control.own_command = Index(0);
         control.producer_seed = self.options.run_id.wrapping_add(self.incarnations);
-        let opened: Replicated<Catalog> = Replicated::open(replica_start)?;
+        let mut opened: Replicated<Catalog> = Replicated::open(replica_start)?;
+        // A running broker's catalog must never go back: the replicas that it has created since would be deleted.
+        opened.catch_up_with(&control.catalog, &replica_start.group.entries)?;
         check_own_release(&opened, self.options.identity.level)?;
         let before = std::mem::replace(&mut control.catalog, opened);
         (control.changed, control.reshaped) = (true, true);

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, PartitionId, Term};
-use caudal_broker_log::Entry;
+use caudal_broker_log::{Entry, Kind};
 
 use super::event::{Output, ReplicaStart};
 use crate::consensus::Replica;
@@ -72,6 +72,22 @@ impl<S: State> Replicated<S> {
             opened.applied_term = entry.term;
         }
         Ok(opened)
+    }
+
+    /// Advances a state that has just been opened to where it was before. `entries` are the unapplied ones of its log.
+    pub(super) fn catch_up_with(&mut self, before: &Replicated<S>, entries: &[Entry]) -> Result<(), String> {
+        // The log is preferred, because a panic may have left a command half applied in memory.
+        for entry in
+            entries.iter().filter(|entry| entry.kind == Kind::Command && entry.index <= before.applied)
+        {
+            self.apply(entry)?;
+        }
+        if self.applied < before.applied {
+            self.state = S::restore(&before.state.to_bytes())?;
+            self.applied = before.applied;
+            self.applied_term = before.applied_term;
+        }
+        Ok(())
     }
 
     fn carry_out(&mut self, entry: &Entry) -> Result<S::Outcome, String> {

@@ -157,3 +157,22 @@ fn a_snapshot_replaces_commands_that_are_damaged_on_every_running_replica() {
     );
     assert!(scene.world.wrong.is_empty(), "{:?}", scene.world.wrong);
 }
+
+/// That also happens after a panic in the control partition.
+#[test]
+fn opening_the_control_log_again_deletes_no_replica_that_is_newer_than_its_snapshot() {
+    let mut scene = Scene::new();
+    let at = scene.hosts[1];
+    let home = paths::partition_home(Path::new("/data"), scene.partition);
+    scene.world.rotten.insert(scene.partition, (at, scene.world.newest_replica(at)));
+    scene.kill(at);
+    scene.world.hosts[at].fs.remove_dir_all(&home).expect("a log");
+    scene.world.start(at);
+    scene.world.pulses(200);
+    let replacement = scene.world.probe(at, scene.partition).expect("a replica").replica;
+
+    let reopen = Input::Log(PartitionId::CONTROL, caudal_broker::node::LogEvent::Reopen);
+    scene.world.input(at, PartitionId::CONTROL, ShardInput::Machine(reopen));
+    scene.world.pulses(30);
+    assert_eq!(scene.world.probe(at, scene.partition).map(|probe| probe.replica), Some(replacement));
+}
