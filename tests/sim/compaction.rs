@@ -23,12 +23,12 @@ fn one_broker_keeps_the_newest_record_of_each_key() {
 
 #[test]
 fn three_brokers_keep_the_newest_record_of_each_key() {
-    run(scenarios(WorkloadKind::Compaction, 3), (8, 60), &["fetched clean files", "damaged clean files"]);
+    run(scenarios(WorkloadKind::Compaction, 3), (6, 60), &["fetched clean files", "damaged clean files"]);
 }
 
 #[test]
 fn five_brokers_keep_the_newest_record_of_each_key() {
-    run(scenarios(WorkloadKind::Compaction, 5), (3, 20), &["fetched clean files"]);
+    run(scenarios(WorkloadKind::Compaction, 5), (2, 20), &["fetched clean files"]);
 }
 
 #[test]

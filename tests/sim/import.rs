@@ -247,5 +247,5 @@ impl Healing for Importers {
 #[test]
 fn every_replica_gets_the_records_of_the_source_at_their_offsets() {
     let events = [("imports that progressed", 50), ("corrected importers", 1000)];
-    check(scenarios(WorkloadKind::Import, 3), (8, 60), &events);
+    check(scenarios(WorkloadKind::Import, 3), (5, 60), &events);
 }

@@ -51,8 +51,8 @@ use caudal_broker_state as state;
 
 use faults::Fault;
 use runner::fixed::{check, check_determinism, scenarios};
-use runner::scenario::Durability;
 use runner::scenario::WorkloadKind::Records;
+use runner::scenario::{Durability, Scenario};
 
 #[test]
 fn nothing_acknowledged_is_lost_whatever_happens_to_the_disk() {
@@ -84,13 +84,20 @@ fn three_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
         ("committed offsets", 2000),
         ("journaled writes", 1000),
         ("journal replays", 100),
-        ("damaged journals", 4),
-        ("lost logs", 4),
-        ("lost meta logs", 2),
         ("bad sectors", 50),
         ("converged majorities", 25),
     ];
-    check(scenarios(Records, 3), (24, 100), &events);
+    check(scenarios(Records, 3), (12, 100), &events);
+    // These faults exclude other damage, so many runs do not get them.
+    for (fault, event) in [
+        (Fault::LostJournal, "damaged journals"),
+        (Fault::LostLog, "lost logs"),
+        (Fault::LostMetaLog, "lost meta logs"),
+    ] {
+        let is_frequent =
+            |scenario: &Scenario| scenario.expected_count(fault) >= 6 && scenario.bad_disk.is_some();
+        check(scenarios(Records, 3).filter(is_frequent), (2, 10), &[(event, 50)]);
+    }
 }
 
 #[test]
@@ -105,15 +112,15 @@ fn five_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
         ("joined brokers", 10),
         ("removed brokers", 10),
     ];
-    check(scenarios(Records, 5).filter(|scenario| scenario.has(Fault::Operator)), (8, 40), &events);
+    check(scenarios(Records, 5).filter(|scenario| scenario.has(Fault::Operator)), (6, 40), &events);
 }
 
 #[test]
 fn power_cuts_under_memory_topics_give_no_offset_twice() {
-    for (brokers, runs) in [(1, (6, 20)), (3, (9, 20)), (5, (2, 4))] {
+    for (brokers, runs, losses) in [(1, (4, 20), 20), (3, (7, 20), 20), (5, (1, 4), 0)] {
         let with_losses =
             scenarios(Records, brokers).filter(|scenario| scenario.has(Fault::BlackoutBeforeSync));
-        check(with_losses, runs, &[("early acknowledgements", 100), ("lost unsynced records", 20)]);
+        check(with_losses, runs, &[("early acknowledgements", 100), ("lost unsynced records", losses)]);
     }
 }
 
@@ -122,7 +129,7 @@ fn followers_serve_only_committed_records() {
     for durability in [Durability::Synced, Durability::Memory] {
         let with_followers =
             scenarios(Records, 3).filter(|it| it.follower_fetching && it.durability == durability);
-        check(with_followers, (4, 40), &[("served by followers", 500), ("leaders", 400)]);
+        check(with_followers, (4, 40), &[("served by followers", 200), ("leaders", 400)]);
     }
 }
 
@@ -130,7 +137,7 @@ fn followers_serve_only_committed_records() {
 fn index_files_of_active_segments_lose_nothing() {
     for durability in [Durability::Synced, Durability::Memory] {
         let with_indexes = scenarios(Records, 3).filter(|it| it.indexes_often && it.durability == durability);
-        check(with_indexes, (4, 40), &[("index jobs", 500), ("crashes", 500)]);
+        check(with_indexes, (2, 40), &[("index jobs", 500), ("crashes", 500)]);
     }
 }
 

@@ -87,8 +87,10 @@ impl Workload for Records {
             51..53 => world.trim(),
             53 if world.switches_durability => world.switch_durability(),
             53 => world.init_producer(),
+            // In small steps alone, an election would last until the next fault.
+            54 | 55 => world.pulse_unpaused(3),
             _ if world.hosts[at].paused => world.deliver(),
-            54..72 => {
+            56..72 => {
                 let shard = world.rng.below(u64::from(SHARDS)) as usize;
                 world.pass(at, shard);
                 world.deliver();

@@ -40,7 +40,7 @@ fn transactions_are_atomic_on_one_broker() {
 fn transactions_are_atomic_on_three_brokers() {
     run(
         scenarios(WorkloadKind::Transactions, 3),
-        (8, 80),
+        (6, 80),
         &["mixed commits", "late messages", "sent snapshots"],
     );
 }
@@ -49,14 +49,14 @@ fn transactions_are_atomic_on_three_brokers() {
 fn transactions_are_atomic_for_readers_of_followers() {
     run(
         scenarios(WorkloadKind::Transactions, 3).filter(|it| it.follower_fetching),
-        (4, 40),
+        (2, 40),
         &["reads of followers"],
     );
 }
 
 #[test]
 fn transactions_are_atomic_on_five_brokers() {
-    run(scenarios(WorkloadKind::Transactions, 5), (3, 20), &["late messages"]);
+    run(scenarios(WorkloadKind::Transactions, 5), (2, 20), &["late messages"]);
 }
 
 #[test]

@@ -113,6 +113,13 @@ impl Scenario {
         self.faults.iter().any(|(kind, _)| *kind == fault)
     }
 
+    /// About how often a fault is attempted.
+    pub(crate) fn expected_count(&self, fault: Fault) -> u64 {
+        let total: u64 = self.faults.iter().map(|(_, weight)| weight).sum();
+        let weight = self.faults.iter().find(|(kind, _)| *kind == fault).map_or(0, |(_, weight)| *weight);
+        self.steps / self.steps_per_fault * weight / total
+    }
+
     pub(crate) fn kinds_of_faults(&self) -> impl Iterator<Item = Fault> {
         self.faults.iter().map(|(kind, _)| *kind)
     }
