@@ -112,7 +112,7 @@ fn five_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
         ("joined brokers", 10),
         ("removed brokers", 10),
     ];
-    check(scenarios(Records, 5).filter(|scenario| scenario.has(Fault::Operator)), (6, 40), &events);
+    check(scenarios(Records, 5).filter(|scenario| scenario.has(Fault::Operator)), (6, 200), &events);
 }
 
 #[test]
