@@ -57,7 +57,7 @@ use crate::runtime::sizing::Sizing;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, memory, open_files,
+    clock_watch, data_format, deleted_files, disk_space, disk_usage, memory, open_files, rebuild_note,
     remote_health,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
@@ -252,10 +252,10 @@ fn run_boxed(
             return ended.map(|_| ());
         }
     };
-    let views = views(&config, &folder, sizing, &http_server.meters);
+    let views = views(&config, sizing);
+    let store = Arc::new(RemoteStore::new(&config.remote, folder.root(), Arc::clone(&views)));
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
-    let readers = start_readers(clock, &views)?;
-    let catch_up = CatchUpReader::new(readers.clone(), clock, sizing.catch_up_reads());
+    let readers = start_readers(clock, sizing, &store, &http_server.meters)?;
     let about = about(&config, (&home, &folder), (&address, endpoints), &transport, seedless.as_ref());
     let broker = Broker {
         about: Arc::new(about),
@@ -263,7 +263,8 @@ fn run_boxed(
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
         views,
-        catch_up: Arc::new(catch_up),
+        store,
+        catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, sizing.catch_up_reads())),
         readers,
         clock,
         transport,
@@ -289,10 +290,9 @@ fn run_boxed(
     broker.outcome(served)
 }
 
-fn views(config: &Config, folder: &Folder, sizing: Sizing, meters: &Meters) -> Arc<Views> {
-    let mut views = Views::with_remote(sizing, RemoteStore::new(&config.remote, folder.root()).into());
+fn views(config: &Config, sizing: Sizing) -> Arc<Views> {
+    let views = Views::with_sizing(sizing);
     views.move_rate.configure(config.move_bytes_per_second);
-    views.disk_budget = Arc::clone(&meters.disk_budget);
     Arc::new(views)
 }
 
@@ -396,9 +396,14 @@ async fn until<T, E>(
     }
 }
 
-fn start_readers(clock: Clock, views: &Arc<Views>) -> Result<Readers, ServeError> {
-    let readers = Readers::with_threads(clock, views.sizing.reader_threads()).map_err(ServeError::Thread)?;
-    Ok(readers.with_cold(Arc::clone(views)))
+fn start_readers(
+    clock: Clock,
+    sizing: Sizing,
+    store: &Arc<RemoteStore>,
+    meters: &Meters,
+) -> Result<Readers, ServeError> {
+    let readers = Readers::with_threads(clock, sizing.reader_threads()).map_err(ServeError::Thread)?;
+    Ok(readers.with_cold(Arc::clone(store), Arc::clone(&meters.disk_budget)))
 }
 
 /// What the threads of a broker share.
@@ -411,6 +416,7 @@ struct Broker {
     life: Arc<Lifecycle>,
     meters: Arc<Meters>,
     views: Arc<Views>,
+    store: Arc<RemoteStore>,
     readers: Readers,
     catch_up: Arc<CatchUpReader>,
     clock: Clock,
@@ -465,12 +471,12 @@ impl Broker {
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
                 () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
-                () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
+                () = rebuild_note::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
                 () = open_files::watch(self.fs.file_cache(), &self.views) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
-                () = remote_health::watch(self.clock, &self.views) => {}
+                () = remote_health::watch(self.clock, &self.views, &self.store) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 ended = self.watch_cluster() => outcome = ended,
                 node = reverted::watch_sole_voter(&self.transport, &self.views) => outcome = Err(ServeError::Outdated { node }),
@@ -518,6 +524,7 @@ impl Broker {
         Scrubber {
             views: Arc::clone(&self.views),
             mailboxes: Arc::clone(&self.mailboxes),
+            disk_budget: Arc::clone(&self.meters.disk_budget),
             clock: self.clock,
             root: self.folder.root().to_owned(),
             bytes_per_second: self.config.scrub_bytes_per_second,

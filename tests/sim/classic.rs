@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker::api::groups::{consumer_metadata, conversion};
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::refusal::{GroupRefusal, Refusal};
+use caudal_broker::state::classic_consumers::{consumer_metadata, conversion};
 use caudal_broker::state::{
     Assignment, CONSUMER, Catalog, ClassicPhase, ClassicRequest, ClassicView, CommittedOffset, GroupKind,
     GroupReply, GroupRequest, Joining, MemberView,

@@ -1,11 +1,10 @@
 //! Readers of followers. Whatever a follower serves is committed, so it must be there in the end, also after power cuts.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use caudal_broker::ids::{Offset, ShardId};
-use caudal_broker::log::{ReadError, Visibility};
-use caudal_broker::runtime::partition_view::PartitionView;
+use caudal_broker::ids::Offset;
+use caudal_broker::log::ReadError;
+use caudal_broker::runtime::follower_reads::Follower;
 use caudal_harness::history::{Event, Partition};
 
 use crate::world::{PARTITIONS, World, partition_id};
@@ -32,11 +31,15 @@ impl World {
             return Ok(());
         };
         let Some(published) = replica.published.clone().filter(|it| !it.ready) else { return Ok(()) };
-        // The default settings are not paced, so this also covers a paced topic whose settings have just changed.
-        let view = PartitionView::new(id, "t".into(), Arc::default(), Arc::default(), (ShardId(0), 1));
-        view.publish(published);
-        let Some(end) = view.follower_end(&replica.reader, Visibility::ALL) else { return Ok(()) };
-        let from = view.log_start().max(Offset(end.0 - TAIL));
+        // This also covers a paced topic whose settings have just changed.
+        let follower = Follower {
+            is_current: published.current,
+            is_closed: published.closed.is_some(),
+            is_paced: false,
+            visible_end: published.high_watermark,
+        };
+        let Some(end) = follower.end(&replica.reader) else { return Ok(()) };
+        let from = published.log_start.max(Offset(end.0 - TAIL));
         if from >= end {
             return Ok(());
         }

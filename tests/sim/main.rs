@@ -42,11 +42,10 @@ mod writer;
 
 // The paths of `caudal-broker`, without compiling its listeners and its console.
 extern crate self as caudal_broker;
-use caudal_broker_api::{self as api, limits};
 use caudal_broker_base::{ids, refusal, rights, trusted_time};
 use caudal_broker_log as log;
 use caudal_broker_node::{self as node, consensus};
-use caudal_broker_runtime as runtime;
+use caudal_broker_runtime::{self as runtime, limits};
 use caudal_broker_state as state;
 
 use faults::Fault;

@@ -12,6 +12,7 @@ use caudal_broker_runtime::lifecycle::{Lifecycle, Stopping};
 use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::meters::groups::GroupsMeter;
 use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_runtime::views::Views;
 
 use crate::access::Security;
@@ -43,6 +44,7 @@ pub struct RequestContext {
     pub(crate) views: Arc<Views>,
     /// Reads records that are not in memory.
     pub(crate) readers: Readers,
+    pub(crate) store: Arc<RemoteStore>,
     pub(crate) inflating: Inflating,
     pub(crate) validating: Arc<Validating>,
     pub(crate) rejections: Arc<RejectionLog>,

@@ -6,12 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::config::{SubjectFormat, UserRules};
+use caudal_broker_runtime::config::{Remote, SubjectFormat, UserRules};
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::lifecycle::Lifecycle;
 use caudal_broker_runtime::meters::{Meters, ShardMeter};
 use caudal_broker_runtime::peers::{Directory, Me};
 use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_runtime::tls::Tls;
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{Budgets, LEVEL, RegistrySettings, TopicDefaults};
@@ -98,6 +99,7 @@ pub struct Parts {
     pub handle: Handle,
     pub views: Arc<Views>,
     pub readers: Readers,
+    pub store: Arc<RemoteStore>,
     pub clock: Clock,
     pub life: Arc<Lifecycle>,
     pub meters: Arc<Meters>,
@@ -109,7 +111,8 @@ pub struct Parts {
 
 /// A handle without a caller for each shard.
 pub fn contexts(parts: Parts) -> Vec<RequestContext> {
-    let Parts { about, handle, views, readers, clock, life, meters, oidc, webhooks, connections } = parts;
+    let Parts { about, handle, views, readers, store, clock, life, meters, oidc, webhooks, connections } =
+        parts;
     let tls = about.directory.tls();
     let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
     let security = Arc::new(
@@ -129,6 +132,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         security: Arc::clone(&security),
         views: Arc::clone(&views),
         readers: readers.clone(),
+        store: Arc::clone(&store),
         inflating: inflating.clone(),
         validating: Arc::clone(&validating),
         rejections: Arc::clone(&rejections),
@@ -219,10 +223,13 @@ pub fn detached() -> std::io::Result<RequestContext> {
         user_rules: UserRules::default(),
         subject_format: SubjectFormat::default(),
     };
+    let views = Arc::new(Views::new(1));
+    let store = RemoteStore::new(&Remote::default(), &about.data_dir, Arc::clone(&views));
     let parts = Parts {
         about: Arc::new(about),
         handle: Handle::new(Vec::new()),
-        views: Arc::new(Views::new(1)),
+        views,
+        store: Arc::new(store),
         readers: Readers::start(clock)?,
         clock,
         life: Arc::default(),

@@ -5,8 +5,8 @@ use std::path::Path;
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Epoch;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_runtime::store_check::cluster_file;
-use caudal_broker_runtime::views::Views;
 use caudal_broker_state::Catalog;
 use caudal_broker_tiered::{Name, Objects};
 use caudal_proto::v1;
@@ -65,11 +65,11 @@ impl StoredTopic {
 }
 
 /// The store; `None` if it is the default directory and does not exist yet.
-pub(crate) fn open(views: &Views) -> Result<Option<Location>, Refusal> {
-    if !views.remote.is_configured() && !Path::new(&views.remote.url()).exists() {
+pub(crate) fn open(store: &RemoteStore) -> Result<Option<Location>, Refusal> {
+    if !store.is_configured() && !Path::new(&store.url()).exists() {
         return Ok(None);
     }
-    views.remote.location().map(Some).map_err(unavailable)
+    store.location().map(Some).map_err(unavailable)
 }
 
 pub(crate) fn unavailable(why: String) -> Refusal {
@@ -86,21 +86,21 @@ pub(crate) fn parse_topic_id(text: &str) -> Result<TopicId, Refusal> {
 }
 
 /// The store, and a topic that a request names.
-pub(crate) fn find(views: &Views, id: TopicId) -> Result<(Location, StoredTopic), Refusal> {
+pub(crate) fn find(store: &RemoteStore, id: TopicId) -> Result<(Location, StoredTopic), Refusal> {
     let missing =
-        || invalid("id", format!("{} has no topic with the id {id}: check remote.url", views.remote.url()));
-    let root = open(views)?.ok_or_else(missing)?;
+        || invalid("id", format!("{} has no topic with the id {id}: check remote.url", store.url()));
+    let root = open(store)?.ok_or_else(missing)?;
     let stored = StoredTopic::read(&root, id).map_err(unavailable)?.ok_or_else(missing)?;
     Ok((root, stored))
 }
 
 /// Takes three requests for each topic.
-pub fn list(views: &Views, now_ms: i64) -> Result<v1::ListRemoteTopicsResponse, Refusal> {
-    let mut response = v1::ListRemoteTopicsResponse { url: views.remote.url(), topics: Vec::new() };
-    let Some(root) = open(views)? else { return Ok(response) };
+pub fn list(store: &RemoteStore, now_ms: i64) -> Result<v1::ListRemoteTopicsResponse, Refusal> {
+    let mut response = v1::ListRemoteTopicsResponse { url: store.url(), topics: Vec::new() };
+    let Some(root) = open(store)? else { return Ok(response) };
     let stored =
         files::topic_ids(&root).and_then(|ids| parallel::map(&ids, |id| StoredTopic::read(&root, *id)));
-    let catalog = views.catalog();
+    let catalog = store.catalog();
     for topic in stored.map_err(unavailable)?.into_iter().flatten() {
         response.topics.push(v1::RemoteTopic {
             state: topic.state(&catalog, now_ms).to_owned(),

@@ -6,7 +6,7 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::ObjectId;
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_state::{ConfigSource, ConfigValue, TopicConfig};
 use caudal_broker_tiered::{Adopted, AdoptionError, Defect, Error, Name, Objects};
 use caudal_proto::v1;
@@ -42,12 +42,12 @@ impl fmt::Display for Cursor {
 
 /// Returns the offsets, or with a cursor checks objects for about a second.
 pub fn inspect(
-    views: &Views,
+    store: &RemoteStore,
     request: v1::InspectRemotePartitionRequest,
     clock: Clock,
 ) -> Result<Response, Refusal> {
     let id = PartitionId { topic: parse_topic_id(&request.id)?, partition: request.partition };
-    let (root, stored) = find(views, id.topic)?;
+    let (root, stored) = find(store, id.topic)?;
     if !(0..stored.file.partitions).contains(&id.partition) {
         let why = format!("topic {:?} has no partition {}", stored.file.name, id.partition);
         return Err(invalid("partition", why));

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_runtime::store_check::cluster_file;
-use caudal_broker_runtime::views::Views;
 use caudal_broker_state::limits::SCHEMA_IDS_SKIPPED;
 use caudal_proto::checksum::crc32c;
 use caudal_proto::v1;
@@ -29,8 +29,8 @@ pub struct Exports {
 
 impl Exports {
     /// To be called before the registry is read, so that a leader that pauses cannot give an old state a new number.
-    pub fn list_own(views: &Views, store_id: Uuid) -> Result<Exports, String> {
-        Exports::list(&views.remote.location()?, store_id)
+    pub fn list_own(store: &RemoteStore, store_id: Uuid) -> Result<Exports, String> {
+        Exports::list(&store.location()?, store_id)
     }
 
     fn list(root: &Location, store_id: Uuid) -> Result<Exports, String> {
@@ -45,9 +45,14 @@ impl Exports {
     }
 
     /// Writes an export unless the newest one is the same, and deletes the oldest ones. It fails if the newest one is ahead.
-    pub fn add(self, views: &Views, registry: &v1::ImportSchemasRequest, log_end: u64) -> Result<(), String> {
+    pub fn add(
+        self,
+        store: &RemoteStore,
+        registry: &v1::ImportSchemasRequest,
+        log_end: u64,
+    ) -> Result<(), String> {
         let (Exports { directory, versions }, newest) = (&self, self.versions.last().copied());
-        views.probe_store()?;
+        store.probe()?;
         if let Some(version) = newest
             && let Ok(stored) = self.read(version)?
         {
@@ -102,12 +107,12 @@ fn file_name((number, log_end): (u64, u64)) -> String {
 }
 
 /// The newest intact export of any cluster in the store.
-pub fn fetch(views: &Views, store_id: &str) -> Result<v1::GetRemoteSchemasResponse, Refusal> {
+pub fn fetch(store: &RemoteStore, store_id: &str) -> Result<v1::GetRemoteSchemasResponse, Refusal> {
     let store_id = store_id.parse().map_err(|_| {
         invalid("store_id", "it must be a store id from `caudal remote list --json`".to_owned())
     })?;
-    let missing = || invalid("store_id", format!("{} does not exist: check remote.url", views.remote.url()));
-    newest(&open(views)?.ok_or_else(missing)?, store_id).map_err(unavailable)
+    let missing = || invalid("store_id", format!("{} does not exist: check remote.url", store.url()));
+    newest(&open(store)?.ok_or_else(missing)?, store_id).map_err(unavailable)
 }
 
 fn newest(root: &Location, store_id: Uuid) -> Result<v1::GetRemoteSchemasResponse, String> {

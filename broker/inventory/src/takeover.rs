@@ -1,7 +1,7 @@
 //! Turns a topic in the store into a request that creates it in this cluster. Nothing is written to the store before that.
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_state::{FoundTopic, NewTopic, RemoteChange, RemoteRequest, Takeover};
 use caudal_broker_tiered::{parse_epoch, partition_directory};
 use caudal_proto::v1;
@@ -21,12 +21,12 @@ pub struct PlannedTakeover {
 
 /// The response, and the changes that must succeed first, unless the cluster already has the topic.
 pub fn plan_takeover(
-    views: &Views,
+    store: &RemoteStore,
     request: v1::RecoverRemoteTopicRequest,
     now_ms: i64,
 ) -> Result<(v1::RecoverRemoteTopicResponse, Option<PlannedTakeover>), Refusal> {
     let id = parse_topic_id(&request.id)?;
-    let catalog = views.catalog();
+    let catalog = store.catalog();
     if let Some(topic) = catalog.topic_by_id(id).filter(|topic| topic.was_tiered()) {
         let (name, partitions) = (topic.name.to_string(), topic.partition_count());
         let replicas = topic.partitions.first().map_or(1, |first| first.wanted().len() as i32);
@@ -38,7 +38,7 @@ pub fn plan_takeover(
             format!("this cluster has already used the topic id {id}: recover it in another cluster"),
         ));
     }
-    let (root, stored) = find(views, id)?;
+    let (root, stored) = find(store, id)?;
     if !request.force {
         check_abandoned(&stored, now_ms)?;
     }

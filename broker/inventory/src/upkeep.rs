@@ -10,6 +10,7 @@ use caudal_broker_runtime::clock::Clock;
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::mailbox::{Mail, Mailbox};
 use caudal_broker_runtime::peers::Directory;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_runtime::shard::{Adoption, ShardInput};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{RemoteChange, RemoteRequest, Request};
@@ -26,6 +27,7 @@ use crate::{blocking, deletion, parallel};
 #[derive(Clone)]
 pub struct Upkeep {
     pub views: Arc<Views>,
+    pub store: Arc<RemoteStore>,
     pub handle: Handle,
     pub mailboxes: Arc<[Mailbox]>,
     pub clock: Clock,
@@ -77,13 +79,13 @@ impl Upkeep {
     }
 
     fn probe(&self) -> Result<(), String> {
-        self.views.probe_store_writer(self.clock, |file| ClusterFile::foreign_write(file, &self.directory))
+        self.store.probe_writer(self.clock, |file| ClusterFile::foreign_write(file, &self.directory))
     }
 
     async fn adopt(&self) {
         loop {
             sleep(POLL).await;
-            let (tasks, mut running) = (self.views.take_adoptions(), JoinSet::new());
+            let (tasks, mut running) = (self.store.take_adoptions(), JoinSet::new());
             let first_check = async {
                 while !tasks.is_empty()
                     && self.views.check_store().is_err()
@@ -130,9 +132,9 @@ impl Upkeep {
 
     /// The file comes first: once the catalog has the id, a store without it is the wrong one.
     async fn create_store_id(&self, id: Uuid) -> Result<(), String> {
-        let (views, file) =
-            (Arc::clone(&self.views), self.cluster_file(SchemaSummary::of(&self.views.catalog())));
-        blocking(move || file.write(&views.remote.location()?, id)).await??;
+        let store = Arc::clone(&self.store);
+        let file = self.cluster_file(SchemaSummary::of(&self.views.catalog()));
+        blocking(move || file.write(&store.location()?, id)).await??;
         self.propose(RemoteChange::SetStore(id)).await;
         Ok(())
     }
@@ -225,7 +227,7 @@ impl Upkeep {
         let upkeep = self.clone();
         let checked = move || {
             upkeep.probe()?;
-            let result = work(&upkeep.views.remote.location()?)?;
+            let result = work(&upkeep.store.location()?)?;
             upkeep.probe().map(|()| result)
         };
         blocking(checked).await?
@@ -258,6 +260,6 @@ impl Upkeep {
     }
 
     fn refresh_interval_ms(&self) -> u64 {
-        refresh_interval_ms(self.views.remote.upload_interval.as_millis() as u64)
+        refresh_interval_ms(self.store.upload_interval.as_millis() as u64)
     }
 }

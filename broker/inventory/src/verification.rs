@@ -4,7 +4,7 @@ use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{OffsetRange, Reader};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_tiered::{Name, Objects};
 use caudal_proto::v1;
 
@@ -13,7 +13,7 @@ use crate::listing::unavailable;
 
 /// Checks the objects after the number `cursor` for about a second.
 pub fn verify(
-    views: &Views,
+    store: &RemoteStore,
     reader: &Reader,
     cursor: Option<u64>,
     clock: Clock,
@@ -30,7 +30,7 @@ pub fn verify(
     if cursor.is_none() {
         return Ok(response);
     }
-    let root = views.probe_store().and_then(|()| views.remote.location()).map_err(unavailable)?;
+    let root = store.probe().and_then(|()| store.location()).map_err(unavailable)?;
     let (objects, until_ms) = (Objects::new(&root, reader.partition()), clock.now().mono_ms + VERIFY_MS);
     while let Some(after) = response.cursor.filter(|_| clock.now().mono_ms < until_ms) {
         let next =
@@ -46,21 +46,21 @@ pub fn verify(
     }
     if response.cursor.is_none() {
         reader.note_remote_verified();
-        response.damage.extend(bucket_ahead(views, &objects, reader)?);
+        response.damage.extend(bucket_ahead(store, &objects, reader)?);
     }
     if !response.damage.is_empty() {
-        views.probe_store().map_err(unavailable)?;
+        store.probe().map_err(unavailable)?;
     }
     Ok(response)
 }
 
 /// Later names of other epochs belong to a takeover, which the topic's state shows.
 fn bucket_ahead(
-    views: &Views,
+    store: &RemoteStore,
     objects: &Objects<'_>,
     reader: &Reader,
 ) -> Result<Option<v1::RemoteDamage>, Refusal> {
-    let (catalog, id) = (views.catalog(), reader.partition());
+    let (catalog, id) = (store.catalog(), reader.partition());
     let Some((topic, placement)) = catalog.topic_by_id(id.topic).zip(catalog.placement_of(id)) else {
         return Ok(None);
     };

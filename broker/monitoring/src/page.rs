@@ -97,8 +97,8 @@ impl Collector for MetricsInput {
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;
             disk_budget::write(&self.state.meters.disk_budget, &mut writer)?;
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
-            compaction::write(broker, &mut writer)?;
-            tiering::write(broker, self.state.clock.now().wall_ms, &mut writer)?;
+            compaction::write(broker, &self.state.meters.cleaner, &mut writer)?;
+            tiering::write(broker, &self.state.meters.uploads, self.state.clock.now().wall_ms, &mut writer)?;
             groups::write(broker, &self.state.meters.groups, &mut writer)?;
             queues::write(broker, &self.state.meters.groups, &mut writer)?;
             transactions::write(&self.stats, self.state.clock.now().wall_ms, &mut writer)?;

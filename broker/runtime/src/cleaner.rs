@@ -6,7 +6,7 @@ mod run;
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -14,22 +14,21 @@ use parking_lot::{Condvar, Mutex};
 
 pub use self::key_map::KeyMapConfig;
 pub use self::run::{CleanTask, Stepped};
-use super::catch_up::RateLimit;
 use super::clock::Clock;
 use super::disk_budget::Class;
 use super::lifecycle::Lifecycle;
 use super::mailbox::{Mail, Mailbox};
-use super::views::Views;
+use super::meters::Meters;
+use super::sizing::Sizing;
+use crate::rate_limit::RateLimit;
 
-/// The tasks that wait for the cleaner, and its counters.
+/// The tasks that wait for the cleaner.
 #[derive(Default)]
 pub struct Cleaner {
     queue: Mutex<Queue>,
     changed: Condvar,
     /// For all threads together.
     rate: Mutex<RateLimit>,
-    bytes_read: AtomicU64,
-    records_removed: AtomicU64,
 }
 
 #[derive(Default)]
@@ -43,16 +42,6 @@ impl Cleaner {
     pub fn submit(&self, task: CleanTask, now_ms: u64) {
         self.queue.lock().tasks.push((now_ms, task));
         self.changed.notify_all();
-    }
-
-    /// Bytes of batches that were read since the broker started.
-    pub fn bytes_read(&self) -> u64 {
-        self.bytes_read.load(Ordering::Relaxed)
-    }
-
-    /// Records that were removed since the broker started.
-    pub fn records_removed(&self) -> u64 {
-        self.records_removed.load(Ordering::Relaxed)
     }
 
     /// Waits for the most urgent of a thread's own tasks; `None` when the broker stops.
@@ -81,7 +70,7 @@ impl Cleaner {
 
 /// The threads. Dropping this stops them after their current steps.
 pub struct CleanerThread {
-    views: Arc<Views>,
+    cleaner: Arc<Cleaner>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -91,19 +80,22 @@ impl CleanerThread {
     /// # Errors
     /// The system cannot start a thread, or has no random numbers.
     pub fn start(
-        views: &Arc<Views>,
+        sizing: Sizing,
+        meters: &Arc<Meters>,
         mailboxes: Arc<[Mailbox]>,
         life: &Arc<Lifecycle>,
         (clock, bytes_per_second): (Clock, u64),
     ) -> io::Result<CleanerThread> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|error| io::Error::other(error.to_string()))?;
-        let key_map = KeyMapConfig { bytes: views.sizing.key_map_bytes(), secret };
-        let mut started = CleanerThread { views: Arc::clone(views), threads: Vec::new() };
-        for number in 0..views.sizing.cleaners() {
-            let views = Arc::clone(views);
+        let key_map = KeyMapConfig { bytes: sizing.key_map_bytes(), secret };
+        let mut started = CleanerThread { cleaner: Arc::default(), threads: Vec::new() };
+        for number in 0..sizing.cleaners() {
+            let cleaner = started.queue();
+            let meters = Arc::clone(meters);
             let mailboxes = Arc::clone(&mailboxes);
-            let worker = Worker { number, views, mailboxes, clock, bytes_per_second, key_map };
+            let worker =
+                Worker { number, cleaner, sizing, meters, mailboxes, clock, bytes_per_second, key_map };
             let needed = life.needs("the cleaner thread");
             let thread = std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
                 let _needed = needed;
@@ -114,12 +106,17 @@ impl CleanerThread {
         }
         Ok(started)
     }
+
+    /// Where the shards submit their tasks.
+    pub fn queue(&self) -> Arc<Cleaner> {
+        Arc::clone(&self.cleaner)
+    }
 }
 
 impl Drop for CleanerThread {
     fn drop(&mut self) {
-        self.views.cleaner.queue.lock().is_stopped = true;
-        self.views.cleaner.changed.notify_all();
+        self.cleaner.queue.lock().is_stopped = true;
+        self.cleaner.changed.notify_all();
         for thread in self.threads.drain(..) {
             // If the thread panicked, the broker exits anyway.
             let _ = thread.join();
@@ -129,7 +126,9 @@ impl Drop for CleanerThread {
 
 struct Worker {
     number: usize,
-    views: Arc<Views>,
+    cleaner: Arc<Cleaner>,
+    sizing: Sizing,
+    meters: Arc<Meters>,
     mailboxes: Arc<[Mailbox]>,
     clock: Clock,
     bytes_per_second: u64,
@@ -139,19 +138,18 @@ struct Worker {
 impl Worker {
     /// Counts bytes against the rate of all threads. Returns how many ms this one must pause.
     fn charge(&self, bytes: u64) -> u64 {
-        let mut rate = self.views.cleaner.rate.lock();
+        let mut rate = self.cleaner.rate.lock();
         rate.bytes += bytes;
         rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second)
     }
 
     fn serve(&self) {
-        let cleaner = &self.views.cleaner;
-        let shard_of = |task: &CleanTask| caudal_broker_node::shard_of(task.partition, self.views.shards);
-        let is_own =
-            |task: &CleanTask| shard_of(task).0 as usize % self.views.sizing.cleaners() == self.number;
+        let cleaner = &self.cleaner;
+        let shard_of = |task: &CleanTask| caudal_broker_node::shard_of(task.partition, self.sizing.shards);
+        let is_own = |task: &CleanTask| shard_of(task).0 as usize % self.sizing.cleaners() == self.number;
         while let Some(task) = cleaner.next(self.clock, is_own) {
             let shard = shard_of(&task);
-            let mut task = Some(task.with_loader(self.views.disk_budget.loader(Class::Compaction)));
+            let mut task = Some(task.with_loader(self.meters.disk_budget.loader(Class::Compaction)));
             while let Some(current) = task.take() {
                 let Stepped { rest, input, bytes, written_bytes, removed } =
                     current.step(&self.key_map, self.clock.now().wall_ms);
@@ -159,9 +157,9 @@ impl Worker {
                 if let Some(input) = input {
                     self.mailboxes[shard.0 as usize].post(&mut vec![Mail::Input(Box::new(input))]);
                 }
-                cleaner.bytes_read.fetch_add(bytes, Ordering::Relaxed);
-                cleaner.records_removed.fetch_add(removed, Ordering::Relaxed);
-                self.views.disk_budget.wait_for(Class::Compaction, written_bytes);
+                self.meters.cleaner.bytes_read.fetch_add(bytes, Ordering::Relaxed);
+                self.meters.cleaner.records_removed.fetch_add(removed, Ordering::Relaxed);
+                self.meters.disk_budget.wait_for(Class::Compaction, written_bytes);
                 if !cleaner.pause(self.charge(bytes)) {
                     return;
                 }

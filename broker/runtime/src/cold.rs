@@ -28,7 +28,7 @@ use self::roots::Roots;
 pub use self::source::ColdStats;
 use self::source::Source;
 use crate::clock::Clock;
-use crate::views::Views;
+use crate::remote_store::RemoteStore;
 
 /// The cold reads of a broker. It has no threads and no memory until it is used.
 pub struct Cold {
@@ -79,11 +79,11 @@ enum OnMiss {
 }
 
 impl Cold {
-    pub(crate) fn new(views: Option<Arc<Views>>, clock: Clock) -> Arc<Cold> {
-        let bytes = views.as_ref().map_or(0, |views| views.remote.cache_bytes as usize).max(CACHE_BYTES_MIN);
+    pub(crate) fn new(store: Option<Arc<RemoteStore>>, clock: Clock) -> Arc<Cold> {
+        let bytes = store.as_ref().map_or(0, |store| store.cache_bytes as usize).max(CACHE_BYTES_MIN);
         let (headers, lookups) = (bytes / HEADERS_SHARE, bytes / LOOKUPS_SHARE);
         Arc::new(Cold {
-            source: Arc::new(Source::new(views)),
+            source: Arc::new(Source::new(store)),
             pool: Arc::default(),
             clock,
             headers: Cache::new(headers),

@@ -10,54 +10,23 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Waker};
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 use super::accepting::Room;
 use super::meters::ShardMeter;
 use super::socket::round_trip;
-use super::stalls::Outstanding;
 use super::tls::{Proof, Stream};
 use crate::limits;
+use crate::meters::closer::Closer;
+use crate::meters::outstanding::Outstanding;
 
 /// How often a connection that is not being read is checked for its end.
 const END_LOOK: Duration = Duration::from_millis(250);
-
-/// Closes one connection from another task.
-#[derive(Debug, Default)]
-pub struct Closer {
-    closed: AtomicBool,
-    reading: Mutex<Option<Waker>>,
-}
-
-impl Closer {
-    /// Closes the connection: its next read and write fail.
-    pub fn close(&self) {
-        self.closed.store(true, Ordering::SeqCst);
-        if let Some(waker) = self.reading.lock().take() {
-            waker.wake();
-        }
-    }
-
-    pub fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::SeqCst)
-    }
-
-    /// Fails if the connection is closed. Otherwise the task is woken when it is.
-    pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        let mut reading = self.reading.lock();
-        match reading.as_ref() {
-            Some(known) if known.will_wake(cx.waker()) => {}
-            _ => *reading = Some(cx.waker().clone()),
-        }
-        if self.is_closed() { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
-    }
-}
 
 /// One connection, with its time limits.
 #[derive(Debug)]

@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
@@ -18,14 +17,12 @@ use caudal_broker_log::{
 use caudal_broker_node::Identity;
 use caudal_broker_state::{Catalog, Command, CommandError, NewMember};
 
-use super::problems::ProblemKind;
-use super::views::Views;
-use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, DISK_LOOK_MS, SEGMENT_FIRST_BYTES};
+use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, SEGMENT_FIRST_BYTES};
 
 const ID: PartitionId = PartitionId::CONTROL;
 
 /// The note for operators.
-const TOLD: &str = "the cluster metadata was damaged and has been rebuilt from what remained: a topic that lost its name is \
+pub const OPERATOR_NOTE: &str = "the cluster metadata was damaged and has been rebuilt from what remained: a topic that lost its name is \
      called recovered-ID, and retention is suspended for each topic until you set it again; create the \
      users and ACLs again, then remove this file";
 
@@ -113,7 +110,7 @@ impl Alone<'_> {
         let path = paths::rebuilt_path(self.root);
         if !self.fs.exists(&path)? {
             let file = self.fs.open(&path, OpenMode::CreateNew)?;
-            file.write_at(&[IoSlice::new(format!("{TOLD}\n").as_bytes())], 0)?;
+            file.write_at(&[IoSlice::new(format!("{OPERATOR_NOTE}\n").as_bytes())], 0)?;
             file.sync()?;
         }
         self.fs.sync_dir(self.root)
@@ -250,21 +247,10 @@ fn catalog_of<'a>(
     Some(catalog.unwrap_or_else(|| Catalog::alone(own)))
 }
 
-/// Reports the rebuild as a problem for as long as the note for operators exists.
-pub async fn watch(root: PathBuf, fs: Arc<dyn Fs>, views: Arc<Views>) {
-    let note = paths::rebuilt_path(&root);
-    loop {
-        let (fs, file) = (Arc::clone(&fs), note.clone());
-        // This takes long if the disk does.
-        let there = tokio::task::spawn_blocking(move || fs.exists(&file).unwrap_or(false)).await;
-        let text = there.unwrap_or(false).then(|| TOLD.to_owned());
-        views.problems.note(ProblemKind::ControlRebuilt, &note.display().to_string(), text);
-        tokio::time::sleep(Duration::from_millis(DISK_LOOK_MS)).await;
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use caudal_broker_base::ids::Offset;
 
     use super::*;

@@ -10,14 +10,14 @@ mod round_queue;
 mod sync_threads;
 mod write_window;
 
+use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use std::{fmt, io};
 
 use caudal_broker_base::ids::ShardId;
-use caudal_broker_log::{Committed, Disk, Fatal, Job, JobDone, Round};
+use caudal_broker_log::{Committed, Disk, Fatal, Job, Round};
 use tokio::sync::mpsc;
 
 use self::round_queue::{RoundQueue, Taken};
@@ -26,28 +26,13 @@ use self::write_window::WriteWindow;
 use super::clock::Clock;
 use super::journaling::{JournalPermit, Journaling};
 use super::lifecycle::Lifecycle;
-use super::mailbox::{Mail, Mailbox};
+use super::mailbox::{DiskEvent, Mail, Mailbox};
 use super::meters::Meters;
-use super::shard::{DirectSync, DirectSyncDone};
+use super::shard::DirectSync;
 use crate::limits::{
     JOURNAL_LIVE_LOOK_MS, JOURNAL_LOOK_MS, PATH_CHECK_SHARDS_MAX, ROOM_WAIT_MS, ROUND_GATHERING_MICROS_MAX,
     ROUND_GATHERING_PART,
 };
-
-/// The end of work that ran alongside the rounds.
-pub enum DiskEvent {
-    Synced(DirectSyncDone),
-    JobsDone(Vec<JobDone>),
-}
-
-impl fmt::Debug for DiskEvent {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DiskEvent::Synced(_) => out.write_str("Synced"),
-            DiskEvent::JobsDone(results) => out.debug_tuple("JobsDone").field(results).finish(),
-        }
-    }
-}
 
 /// Where the shards send their disk work. The threads exit when the last clone is dropped.
 #[derive(Clone)]

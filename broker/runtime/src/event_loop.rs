@@ -28,8 +28,9 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::assignments::{Assignments, DiskJobs};
 use super::catch_up::CatchUpReader;
+use super::cleaner::Cleaner;
 use super::clock::Clock;
-use super::disk::{DiskEvent, DiskQueues};
+use super::disk::DiskQueues;
 use super::elections::Elections;
 use super::handle::{ShardCall, Submission};
 use super::lifecycle::Lifecycle;
@@ -39,11 +40,14 @@ use super::partition_view::PartitionView;
 use super::peers::{Contact, PeerEvent, Peers, Transport, Undelivered};
 use super::polling::Polling;
 use super::problems::ProblemKind;
+use super::remote_store::RemoteStore;
 use super::shard::{DirectSyncDone, LogRead, RepairStep, Shard, ShardEffect, ShardInput};
+use super::sleepers;
 use super::tickets::{ReplyTo, Tickets};
+use super::uploads::Uploads;
 use super::views::Views;
-use super::{sleepers, uploads};
 use crate::limits;
+use crate::mailbox::DiskEvent;
 
 /// Everything that a loop works with.
 pub struct Parts {
@@ -58,6 +62,9 @@ pub struct Parts {
     pub views: Arc<Views>,
     /// For reads that block.
     pub catch_up: Arc<CatchUpReader>,
+    pub cleaner: Arc<Cleaner>,
+    pub uploads: Arc<Uploads>,
+    pub store: Arc<RemoteStore>,
     pub peers: Peers,
     /// Gets what the catalog says of other brokers.
     pub transport: Arc<Transport>,
@@ -115,7 +122,7 @@ impl EventLoop {
             if let Err(fatal) = self.serve().await {
                 self.parts.life.fail(fatal);
             }
-            self.parts.views.uploads.stop();
+            self.parts.uploads.stop();
         })
     }
 
@@ -225,8 +232,8 @@ impl EventLoop {
                 Mail::Wake(view) => view.wake(self.parts.id),
                 Mail::WakeTasks(wakers) => wakers.into_iter().for_each(Waker::wake),
                 Mail::Peer(event) => self.peer_event(now, event),
-                Mail::Connection(incoming) => {
-                    tokio::spawn(incoming.read(Arc::clone(&self.parts.transport)));
+                Mail::Connection(task) => {
+                    tokio::spawn(task.0);
                 }
             }
         }
@@ -235,7 +242,7 @@ impl EventLoop {
         }
         if std::mem::take(&mut self.ticked) {
             if self.parts.shard.has_tiered_logs() {
-                self.parts.shard.set_tier_conditions(uploads::conditions(&self.parts.views));
+                self.parts.shard.set_tier_conditions(self.parts.uploads.conditions());
             }
             self.parts.shard.handle(now, ShardInput::Machine(Input::Tick));
             self.parts.views.demotion.note_symptoms(self.parts.id, self.parts.shard.node().symptoms());
@@ -329,7 +336,7 @@ impl EventLoop {
                 }
                 ShardEffect::Machine(Effect::Registered(node)) => self.parts.views.set_node(node),
                 ShardEffect::Read(read) => self.read(*read),
-                ShardEffect::Tier(task) => uploads::submit(*task, &self.parts.views, &self.parts.mailboxes),
+                ShardEffect::Tier(task) => self.parts.uploads.submit(*task),
                 ShardEffect::Mended { partition } => {
                     if let Some(view) = self.own.get(&partition) {
                         view.repaired();
@@ -341,10 +348,8 @@ impl EventLoop {
                 ShardEffect::CleanerStuck { partition, text } => {
                     self.note_problem(ProblemKind::CleanerStuck, partition, text)
                 }
-                ShardEffect::Adopt(task) => self.parts.views.request_adoption(task),
-                ShardEffect::Clean(task) => {
-                    self.parts.views.cleaner.submit(*task, self.parts.clock.now().mono_ms)
-                }
+                ShardEffect::Adopt(task) => self.parts.store.request_adoption(task),
+                ShardEffect::Clean(task) => self.parts.cleaner.submit(*task, self.parts.clock.now().mono_ms),
                 ShardEffect::Machine(Effect::Send { to, class, message }) => {
                     self.parts.peers.send(to, class, *message)
                 }

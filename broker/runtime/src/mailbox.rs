@@ -5,17 +5,19 @@
 //! other brokers are counted in bytes. After each envelope with entries, the reader of the connection waits for
 //! [`Mailbox::room`]. Control messages above their limit are dropped.
 
+use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Waker;
 
+use caudal_broker_log::JobDone;
 use caudal_broker_node::ShardMessage;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-use super::disk::DiskEvent;
 use super::partition_view::PartitionView;
-use super::peers::{Incoming, PeerEvent};
-use super::shard::ShardInput;
+use super::peers::PeerEvent;
+use super::shard::{DirectSyncDone, ShardInput};
 use super::sizing::Sizing;
 
 /// One message.
@@ -34,7 +36,31 @@ pub enum Mail {
     /// From other brokers, or about them.
     Peer(PeerEvent),
     /// A connection of another broker, which this shard reads.
-    Connection(Box<Incoming>),
+    Connection(ConnectionTask),
+}
+
+/// The end of work that ran alongside the rounds.
+pub enum DiskEvent {
+    Synced(DirectSyncDone),
+    JobsDone(Vec<JobDone>),
+}
+
+impl fmt::Debug for DiskEvent {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DiskEvent::Synced(_) => out.write_str("Synced"),
+            DiskEvent::JobsDone(results) => out.debug_tuple("JobsDone").field(results).finish(),
+        }
+    }
+}
+
+/// Reads a connection until it ends, in the runtime that spawns it.
+pub struct ConnectionTask(pub(crate) Pin<Box<dyn Future<Output = ()> + Send>>);
+
+impl fmt::Debug for ConnectionTask {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("ConnectionTask")
+    }
 }
 
 #[derive(Debug, Default)]

@@ -3,11 +3,15 @@
 //! Counting must cost next to nothing: one relaxed atomic operation for a batch, a round, or a request. Each shard has its own
 //! counters, and the HTTP thread adds them up.
 
+pub mod closer;
 pub mod groups;
 pub mod histogram;
 pub mod kafka;
+pub mod outstanding;
+pub mod progress;
 pub mod requests;
 pub mod traffic;
+pub mod workers;
 
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
@@ -19,12 +23,13 @@ use tokio::sync::Semaphore;
 
 use super::disk_budget::DiskBudget;
 use super::stalls::Stalls;
-use super::watchdog::Progress;
 use crate::limits::DIRECT_SYNCS_MAX;
 use groups::GroupsMeter;
 use histogram::Histogram;
 use kafka::KafkaMeter;
+use progress::Progress;
 use requests::{Method, Outcomes, Requests};
+use workers::{CleanerMeter, UploadsMeter};
 
 /// The counters of a broker.
 #[derive(Debug)]
@@ -44,6 +49,8 @@ pub struct Meters {
     pub journal: Mutex<Option<JournalStats>>,
     /// The consumer groups that this broker coordinates.
     pub groups: Arc<GroupsMeter>,
+    pub cleaner: CleanerMeter,
+    pub uploads: UploadsMeter,
 }
 
 /// The counters of one shard and its connections. They have their own cache lines, so that other shards do not slow them.
@@ -93,6 +100,8 @@ impl Meters {
             disk_budget: Arc::default(),
             journal: Mutex::default(),
             groups: Arc::default(),
+            cleaner: CleanerMeter::default(),
+            uploads: UploadsMeter::default(),
         }
     }
 }

@@ -9,6 +9,7 @@ use caudal_broker_log::{Reader, Visibility};
 use caudal_broker_node::Published;
 use caudal_broker_state::TopicConfig;
 
+use super::follower_reads::Follower;
 use super::meters::traffic::Traffic;
 use super::watcher::{Watcher, Watchers};
 
@@ -121,12 +122,16 @@ impl PartitionView {
         if visibility.committed_only { self.last_stable() } else { self.high_watermark() }
     }
 
-    /// The first offset that a follower may not serve from `reader`; `None` if it serves nothing. Only the leader of a paced topic
-    /// shows uncommitted records, but it keeps its high watermark when it becomes a follower and the topic's settings change.
+    /// See [`Follower::end`].
     pub fn follower_end(&self, reader: &Reader, visibility: Visibility) -> Option<Offset> {
         let state = self.state.load();
-        let serves = state.current && state.closed.is_none() && !self.config.load().is_paced();
-        serves.then(|| self.visible_end(visibility).min(reader.committed()))
+        let follower = Follower {
+            is_current: state.current,
+            is_closed: state.closed.is_some(),
+            is_paced: self.config.load().is_paced(),
+            visible_end: self.visible_end(visibility),
+        };
+        follower.end(reader)
     }
 
     /// The first offset that readers may see.

@@ -69,7 +69,6 @@ pub use questions::{Answering, Newcomers, QuestionConnection, Questions};
 use queues::Queues;
 pub use queues::{PeerQueues, QueueReading};
 use quotas::Quotas;
-pub use reading::Incoming;
 use trouble::Troubles;
 
 /// A member of another cluster that took this broker for one of its own.

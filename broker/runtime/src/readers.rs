@@ -19,8 +19,8 @@ use super::clock::Clock;
 use crate::cold::{Cold, ColdStats};
 use crate::disk_budget::{Class, DiskBudget};
 use crate::limits;
+use crate::remote_store::RemoteStore;
 use crate::shard::LogRead;
-use crate::views::Views;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -67,9 +67,8 @@ impl Readers {
     }
 
     /// The same pool, with access to the broker's remote store and disk budget.
-    pub fn with_cold(self, views: Arc<Views>) -> Readers {
-        let disk_budget = Arc::clone(&views.disk_budget);
-        Readers { cold: Cold::new(Some(views), self.clock), disk_budget, ..self }
+    pub fn with_cold(self, store: Arc<RemoteStore>, disk_budget: Arc<DiskBudget>) -> Readers {
+        Readers { cold: Cold::new(Some(store), self.clock), disk_budget, ..self }
     }
 
     pub fn cold(&self) -> &Arc<Cold> {

@@ -10,6 +10,7 @@ use crate::clock::Clock;
 use crate::limits::{REMOTE_HEALTH_INTERVAL, UPLOAD_LAG_GRACE};
 use crate::partition_view::PartitionView;
 use crate::problems::ProblemKind;
+use crate::remote_store::RemoteStore;
 use crate::views::Views;
 
 /// `None` unless this broker leads the partition, and it is tiered or still has records in remote storage.
@@ -39,11 +40,11 @@ pub fn sum(one: RemoteStatistics, other: RemoteStatistics) -> RemoteStatistics {
 }
 
 /// Reports problems once two checks in a row have found any, because one upload may fail in any election. Never returns.
-pub async fn watch(clock: Clock, views: &Views) {
+pub async fn watch(clock: Clock, views: &Views, store: &RemoteStore) {
     let mut was_failing = false;
     loop {
         tokio::time::sleep(REMOTE_HEALTH_INTERVAL).await;
-        let Findings { mut found, blocked } = problems(views, clock.now().wall_ms);
+        let Findings { mut found, blocked } = problems(views, store, clock.now().wall_ms);
         views.problems.replace(ProblemKind::UploadsBlocked, blocked);
         if !std::mem::replace(&mut was_failing, !found.is_empty()) {
             found.clear();
@@ -61,16 +62,16 @@ struct Findings {
 
 /// One problem for an unusable store, or else one for the first affected partition of each topic. Followers report too,
 /// because they check their objects for themselves.
-fn problems(views: &Views, now_ms: i64) -> Findings {
+fn problems(views: &Views, store: &RemoteStore, now_ms: i64) -> Findings {
     let (mut findings, mut affected) = (Findings::default(), BTreeMap::<String, u64>::new());
     if let Some(cause) = views.store_problem() {
-        findings.found.insert(views.remote.url(), cause);
+        findings.found.insert(store.url(), cause);
     }
     if views.catalog().uses_store() && views.check_store().is_ok() {
         for view in views.all() {
             let Some(status) = view.reader().map(|reader| reader.upload_status()) else { continue };
             let (lag, partition) = (lag(&status, now_ms), view.id.partition);
-            let mut delay = delay(lag, views.remote.upload_interval);
+            let mut delay = delay(lag, store.upload_interval);
             if let Some(producer) = status.blocking_producer.filter(|_| delay.take().is_some()) {
                 findings.blocked.entry(view.topic.to_string()).or_insert_with(|| {
                     format!(

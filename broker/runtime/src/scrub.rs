@@ -15,101 +15,17 @@ use std::time::Duration;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_log::{Pace, Reader};
 use caudal_broker_node::{Input, LogEvent};
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use self::position::ScrubPosition;
 use self::steady::{Ends, Steady};
 use super::clock::Clock;
+use super::disk_budget::DiskBudget;
 use super::mailbox::{Mail, Mailbox};
 use super::partition_view::PartitionView;
 use super::shard::{RepairStep, ShardInput};
 use super::views::Views;
 use crate::limits::{SCRUB_KEPT_MS, SCRUB_REST_MS};
-
-/// The scrub's progress.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// A round is under way.
-    pub runs: bool,
-    /// A client asked for the round.
-    pub asked: bool,
-    /// Bytes read in this round, or in the last one if none is under way.
-    pub bytes: u64,
-    /// Damaged places found in it.
-    pub damaged: u64,
-    /// Bytes read since the broker started.
-    pub bytes_ever: u64,
-    /// Damaged places found since then.
-    pub damaged_ever: u64,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    progress: Progress,
-    /// A client asked for a round that has not begun.
-    wanted: bool,
-}
-
-/// The scrub's state, and requests for a round.
-#[derive(Debug, Default)]
-pub struct Scrub {
-    state: Mutex<State>,
-    asked: Notify,
-}
-
-impl Scrub {
-    /// The progress. A requested round counts as under way.
-    pub fn progress(&self) -> Progress {
-        let state = self.state();
-        let Progress { runs, asked, .. } = state.progress;
-        Progress { runs: runs || state.wanted, asked: asked || state.wanted, ..state.progress }
-    }
-
-    /// Begins a round now, in place of one that was not requested.
-    pub fn ask(&self) {
-        let mut state = self.state();
-        if !(state.progress.runs && state.progress.asked) {
-            state.wanted = true;
-            drop(state);
-            self.asked.notify_one();
-        }
-    }
-
-    fn is_wanted(&self) -> bool {
-        self.state().wanted
-    }
-
-    /// Begins a round, or continues one of an earlier process.
-    fn begin(&self, asked: bool) {
-        let mut state = self.state();
-        let asked = std::mem::take(&mut state.wanted) || asked;
-        state.progress = Progress { runs: true, asked, bytes: 0, damaged: 0, ..state.progress };
-    }
-
-    fn read(&self, bytes: usize) {
-        let mut state = self.state();
-        state.progress.bytes += bytes as u64;
-        state.progress.bytes_ever += bytes as u64;
-    }
-
-    fn found(&self, damaged: usize) {
-        let mut state = self.state();
-        state.progress.damaged += damaged as u64;
-        state.progress.damaged_ever += damaged as u64;
-    }
-
-    fn end(&self) -> Progress {
-        let mut state = self.state();
-        (state.progress.runs, state.progress.asked) = (false, false);
-        state.progress
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-}
 
 /// What the scrub works with.
 pub struct Scrubber {
@@ -117,6 +33,7 @@ pub struct Scrubber {
     pub views: Arc<Views>,
     /// The shards, which repair what it finds.
     pub mailboxes: Arc<[Mailbox]>,
+    pub disk_budget: Arc<DiskBudget>,
     pub clock: Clock,
     /// The data folder.
     pub root: PathBuf,
@@ -127,14 +44,15 @@ pub struct Scrubber {
 impl Scrubber {
     /// Reads for ever. Dropping the future ends it, even in the middle of a segment.
     pub async fn run(self) {
-        let pace = Arc::new(Steady::new(Arc::clone(&self.views), self.clock, self.bytes_per_second));
+        let budget = Arc::clone(&self.disk_budget);
+        let pace = Arc::new(Steady::new(Arc::clone(&self.views), budget, self.clock, self.bytes_per_second));
         let _ends = Ends(Arc::clone(&pace));
         let mut begun = ScrubPosition::read(&self.root);
         loop {
             if begun.is_none() {
                 tokio::select! {
                     () = sleep(Duration::from_millis(SCRUB_REST_MS)) => {}
-                    () = self.views.scrub.asked.notified() => {}
+                    () = self.views.scrub.requested() => {}
                 }
             }
             self.round(begun.take(), &pace).await;
@@ -228,29 +146,5 @@ impl Scrubber {
 
     fn tell(&self, view: &PartitionView, input: ShardInput) {
         self.mailboxes[view.shard.0 as usize].post(&mut vec![Mail::Input(Box::new(input))]);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_round_that_is_asked_for_takes_the_place_of_any_other() {
-        let scrub = Scrub::default();
-        scrub.begin(false);
-        scrub.read(100);
-        scrub.found(1);
-        assert!(!scrub.is_wanted());
-        scrub.ask();
-        assert!(scrub.is_wanted() && scrub.progress().asked);
-        scrub.begin(false);
-        let Progress { runs, asked, bytes, damaged, bytes_ever, damaged_ever } = scrub.progress();
-        assert_eq!((runs, asked, bytes, damaged), (true, true, 0, 0));
-        assert_eq!((bytes_ever, damaged_ever), (100, 1));
-        scrub.ask();
-        assert!(!scrub.is_wanted(), "it is under way");
-        scrub.end();
-        assert!(!scrub.progress().runs);
     }
 }

@@ -4,16 +4,14 @@
 mod ownership;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 
-use bytes::Bytes;
+use caudal_broker_node::Now;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 pub use self::ownership::ForeignWrite;
 use self::ownership::{Observations, Ownership};
 use crate::clock::Clock;
-use crate::shard::Adoption;
 use crate::views::Views;
 
 const UNCHECKED: &str = "the remote store has not been checked yet";
@@ -27,8 +25,6 @@ pub struct StoreCheck {
     writers: Mutex<(Uuid, Observations)>,
     /// The failing tasks of the controller and of the registry's leader.
     failures: Mutex<BTreeMap<&'static str, String>>,
-    /// At most one for each replica.
-    adoptions: Mutex<Vec<Adoption>>,
 }
 
 /// The name of a cluster's file in the store.
@@ -57,51 +53,18 @@ impl Views {
         self.check_store().is_ok() && self.ownership() == Ownership::Confirmed
     }
 
-    /// Reads the cluster's file, and blocks meanwhile.
-    ///
-    /// # Errors
-    /// As [`Views::check_store`].
-    pub fn probe_store(&self) -> Result<(), String> {
-        if let Some(id) = self.catalog().store_id() {
-            self.read_cluster_file(id)?;
-        }
-        self.check_store()
+    /// Publishes the result of a read of the cluster's file.
+    pub(crate) fn note_store_check(&self, id: Uuid, result: Result<(), String>) {
+        *self.store_check.last.lock() = Some((id, result));
     }
 
-    /// Like [`Views::probe_store`], and also updates [`Views::owns_store`]. `foreign_write` examines the file's contents.
-    ///
-    /// # Errors
-    /// As [`Views::check_store`].
-    pub fn probe_store_writer(
-        &self,
-        clock: Clock,
-        foreign_write: impl FnOnce(&[u8]) -> Option<ForeignWrite>,
-    ) -> Result<(), String> {
-        let Some(id) = self.catalog().store_id() else { return self.check_store() };
-        let began = clock.now();
-        let write = foreign_write(&self.read_cluster_file(id)?);
+    /// Notes who had written that file, according to a read that has just ended.
+    pub(crate) fn note_store_writer(&self, id: Uuid, write: Option<ForeignWrite>, began: Now, clock: Clock) {
         let mut writers = self.store_check.writers.lock();
         if writers.0 != id {
             *writers = (id, Observations::default());
         }
         writers.1.note(write, began, clock.now());
-        drop(writers);
-        self.check_store()
-    }
-
-    fn read_cluster_file(&self, id: Uuid) -> Result<Bytes, String> {
-        let result = self.remote.location().and_then(|root| {
-            let file = root.join(&cluster_file(id));
-            file.read().map_err(|error| match error.kind() {
-                ErrorKind::NotFound => format!(
-                    "{file} does not exist, so this is not the cluster's remote store: check remote.url and the mount; if \
-                     the store has moved, copy all of its files; if only this file was deleted, create it empty"
-                ),
-                _ => format!("cannot read {file}: {error}"),
-            })
-        });
-        *self.store_check.last.lock() = Some((id, result.clone().map(drop)));
-        result
     }
 
     /// Notes why a background task fails, or that it does not.
@@ -109,15 +72,6 @@ impl Views {
         let mut failures = self.store_check.failures.lock();
         failures.remove(task);
         failures.extend(failure.map(|why| (task, why)));
-    }
-
-    pub(crate) fn request_adoption(&self, task: Adoption) {
-        self.store_check.adoptions.lock().push(task);
-    }
-
-    /// The adoptions that shards have requested since the last call.
-    pub fn take_adoptions(&self) -> Vec<Adoption> {
-        std::mem::take(&mut self.store_check.adoptions.lock())
     }
 
     fn last_store_check(&self) -> Option<Result<(), String>> {

@@ -27,9 +27,9 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
-use super::connections::Closer;
 use super::socket::Socket;
 use crate::limits::TLS_HANDSHAKES_AT_ONCE;
+use crate::meters::closer::Closer;
 pub use files::TlsError;
 use generation::Generation;
 pub use java_subject::java_subject;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use caudal_broker_node::{TierConditions, TierDone, TierFailure, TierWork, shard_of};
 use parking_lot::Mutex;
@@ -17,18 +17,20 @@ pub use self::task::Stage;
 use crate::background::lower_priority;
 use crate::disk_budget::Class;
 use crate::mailbox::{Mail, Mailbox};
+use crate::meters::Meters;
 use crate::problems::ProblemKind;
+use crate::remote_store::RemoteStore;
 use crate::shard::TierTask;
 use crate::views::Views;
 
-/// The waiting jobs, and counters since the broker started.
-#[derive(Default)]
+/// The waiting jobs, and what their workers need.
 pub struct Uploads {
+    views: Arc<Views>,
+    store: Arc<RemoteStore>,
+    meters: Arc<Meters>,
+    mailboxes: Arc<[Mailbox]>,
     queue: Mutex<Queue>,
     is_stopped: AtomicBool,
-    bytes: AtomicU64,
-    objects: AtomicU64,
-    failures: AtomicU64,
 }
 
 #[derive(Default)]
@@ -39,17 +41,20 @@ struct Queue {
 }
 
 impl Uploads {
-    pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
-    pub fn objects(&self) -> u64 {
-        self.objects.load(Ordering::Relaxed)
-    }
-
-    /// Failed jobs of any kind.
-    pub fn failures(&self) -> u64 {
-        self.failures.load(Ordering::Relaxed)
+    pub fn new(
+        views: Arc<Views>,
+        store: Arc<RemoteStore>,
+        meters: Arc<Meters>,
+        mailboxes: Arc<[Mailbox]>,
+    ) -> Uploads {
+        Uploads {
+            views,
+            store,
+            meters,
+            mailboxes,
+            queue: Mutex::default(),
+            is_stopped: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn stop(&self) {
@@ -63,48 +68,38 @@ impl Uploads {
         queue.workers -= usize::from(task.is_none());
         task
     }
-}
 
-pub(crate) fn conditions(views: &Views) -> TierConditions {
-    let has = |kind| views.problems.text_of(kind).is_some();
-    TierConditions {
-        upload_interval_ms: views.remote.upload_interval.as_millis() as u64,
-        is_store_verified: views.owns_store(),
-        is_disk_nearly_full: has(ProblemKind::DiskNearlyFull) || has(ProblemKind::DiskFull),
-        checks_before_delete: views.remote.checks_before_delete,
-    }
-}
-
-/// Queues a job. Its result is posted to its shard.
-pub(crate) fn submit(task: TierTask, views: &Arc<Views>, mailboxes: &Arc<[Mailbox]>) {
-    let mut queue = views.uploads.queue.lock();
-    if queue.workers < views.sizing.upload_workers() {
-        let worker = Worker { views: Arc::clone(views), mailboxes: Arc::clone(mailboxes) };
-        let spawned = worker.clone();
-        if let Err(error) =
-            std::thread::Builder::new().name("upload".to_owned()).spawn(move || spawned.serve())
-        {
-            return worker.fail(&task, format!("cannot start a thread for uploads: {error}").into());
+    pub(crate) fn conditions(&self) -> TierConditions {
+        let has = |kind| self.views.problems.text_of(kind).is_some();
+        TierConditions {
+            upload_interval_ms: self.store.upload_interval.as_millis() as u64,
+            is_store_verified: self.views.owns_store(),
+            is_disk_nearly_full: has(ProblemKind::DiskNearlyFull) || has(ProblemKind::DiskFull),
+            checks_before_delete: self.store.checks_before_delete,
         }
-        queue.workers += 1;
     }
-    queue.tasks.push_back(task);
-}
 
-#[derive(Clone)]
-struct Worker {
-    views: Arc<Views>,
-    mailboxes: Arc<[Mailbox]>,
-}
+    /// Queues a job. Its result is posted to its shard.
+    pub(crate) fn submit(self: &Arc<Self>, task: TierTask) {
+        let mut queue = self.queue.lock();
+        if queue.workers < self.views.sizing.upload_workers() {
+            let worker = Arc::clone(self);
+            if let Err(error) =
+                std::thread::Builder::new().name("upload".to_owned()).spawn(move || worker.serve())
+            {
+                return self.fail(&task, format!("cannot start a thread for uploads: {error}").into());
+            }
+            queue.workers += 1;
+        }
+        queue.tasks.push_back(task);
+    }
 
-impl Worker {
     fn serve(&self) {
         lower_priority();
-        while let Some(mut task) = self.views.uploads.next() {
+        while let Some(mut task) = self.next() {
             // Only uploaded segments can be deleted.
-            let class =
-                if conditions(&self.views).is_disk_nearly_full { Class::Urgent } else { Class::Upload };
-            task.reader = task.reader.with_loader(self.views.disk_budget.loader(class));
+            let class = if self.conditions().is_disk_nearly_full { Class::Urgent } else { Class::Upload };
+            task.reader = task.reader.with_loader(self.meters.disk_budget.loader(class));
             let result = catch_unwind(AssertUnwindSafe(|| self.run(&task)));
             match result
                 .unwrap_or_else(|_| Err("an internal error occurred; see the broker's log".to_owned().into()))
@@ -118,20 +113,21 @@ impl Worker {
 
     /// `None` if the broker is shutting down, may share the store with a clone, or no longer leads a partition that needs that.
     fn run(&self, task: &TierTask) -> Result<Option<TierDone>, TierFailure> {
-        let (views, uploads) = (&self.views, &self.views.uploads);
+        let views = &self.views;
+        let uploads = &self.meters.uploads;
         let is_check = matches!(task.job.work, TierWork::Check { .. });
         let is_wanted = || {
             let view = views.partition(task.partition);
             view.is_some_and(|view| is_check || view.state().epoch <= task.job.leadership.1)
         };
         let mut stage = Stage::Begin { random: getrandom::u64().map_err(|error| error.to_string())? };
-        while is_wanted() && !uploads.is_stopped.load(Ordering::Relaxed) {
+        while is_wanted() && !self.is_stopped.load(Ordering::Relaxed) {
             views.check_store()?;
             if !views.owns_store() {
                 break;
             }
             let put_bytes = if let Stage::Put(object) = &stage { object.bytes.len() as u64 } else { 0 };
-            match task.step(stage, &views.remote.location()?) {
+            match task.step(stage, &self.store.location()?) {
                 ControlFlow::Continue(next) => stage = next,
                 ControlFlow::Break(result) => return result.map(Some),
             }
@@ -139,14 +135,14 @@ impl Worker {
                 uploads.bytes.fetch_add(put_bytes, Ordering::Relaxed);
                 uploads.objects.fetch_add(1, Ordering::Relaxed);
                 // The periodic check may be seconds old, and the directory may have been unmounted since.
-                views.probe_store()?;
+                self.store.probe()?;
             }
         }
         Ok(None)
     }
 
     fn fail(&self, task: &TierTask, why: TierFailure) {
-        self.views.uploads.failures.fetch_add(1, Ordering::Relaxed);
+        self.meters.uploads.failures.fetch_add(1, Ordering::Relaxed);
         self.post(task, Err(why));
     }
 

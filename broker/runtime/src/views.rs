@@ -1,4 +1,8 @@
-//! The published state of the broker, which listeners read without asking a shard.
+//! The published state of the broker, which listeners read without asking a shard. It owns no thread and no queue of work, and
+//! does no I/O: the services that do depend on it.
+
+pub mod demotion;
+pub mod scrub;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,19 +16,15 @@ use caudal_proto::peer::PartitionStatus;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use self::demotion::Demotion;
+use self::scrub::Scrub;
 use super::catch_up::MoveRate;
-use super::cleaner::Cleaner;
-use super::demotion::Demotion;
-use super::disk_budget::DiskBudget;
 use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
 use super::problems::Problems;
-use super::remote_store::RemoteStore;
-use super::scrub::Scrub;
 use super::sizing::Sizing;
 use super::store_check::StoreCheck;
-use super::uploads::Uploads;
 use super::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
 
@@ -36,18 +36,12 @@ pub struct Views {
     /// Problems of this broker.
     pub problems: Problems,
     pub usage: UsageSources,
-    pub remote: Arc<RemoteStore>,
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
     pub demotion: Demotion,
     pub move_rate: MoveRate,
-    pub disk_budget: Arc<DiskBudget>,
     /// The scrub's progress.
     pub scrub: Scrub,
-    /// The cleaner's queue and counters.
-    pub cleaner: Cleaner,
-    /// The jobs of tiered partitions, and their counters.
-    pub uploads: Uploads,
     partitions: RwLock<PartitionMap<Arc<PartitionView>>>,
     pub(super) store_check: StoreCheck,
     catalog: ArcSwap<Catalog>,
@@ -65,24 +59,20 @@ pub struct Views {
 impl Views {
     /// For a broker that knows nothing yet.
     pub fn new(shards: u32) -> Views {
-        Views::with_remote(Sizing::ample(shards), Arc::default())
+        Views::with_sizing(Sizing::ample(shards))
     }
 
-    pub fn with_remote(sizing: Sizing, remote: Arc<RemoteStore>) -> Views {
+    pub fn with_sizing(sizing: Sizing) -> Views {
         let shards = sizing.shards;
         Views {
             shards,
             sizing,
-            remote,
             problems: Problems::default(),
             usage: UsageSources::default(),
             isolation: Isolation::default(),
             demotion: Demotion::new(shards),
             move_rate: MoveRate::default(),
-            disk_budget: Arc::default(),
             scrub: Scrub::default(),
-            cleaner: Cleaner::default(),
-            uploads: Uploads::default(),
             partitions: RwLock::default(),
             store_check: StoreCheck::default(),
             catalog: ArcSwap::from_pointee(Catalog::default()),

@@ -25,6 +25,7 @@ use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::peers::{PeerThread, Peers};
 use crate::runtime::polling::Polling;
 use crate::runtime::shard::{Shard, ShardOptions};
+use crate::runtime::uploads::Uploads;
 use crate::runtime::{clock_watch, disk};
 
 /// The running threads.
@@ -75,8 +76,14 @@ impl Shards {
         let (root, deleted) = (broker.folder.root().to_owned(), meta.deleted());
         let (disk, life) = (broker.disk(meta), Arc::clone(&broker.life));
         let rate = (broker.clock, broker.config.compaction_bytes_per_second);
-        let cleaner = CleanerThread::start(&broker.views, Arc::clone(&broker.mailboxes), &life, rate)
-            .map_err(ServeError::Thread)?;
+        let cleaner = CleanerThread::start(
+            broker.views.sizing,
+            &broker.meters,
+            Arc::clone(&broker.mailboxes),
+            &life,
+            rate,
+        )
+        .map_err(ServeError::Thread)?;
         let (disk, thread) = disk::start(
             (disk, broker.journal.clone()),
             (done, Arc::clone(&broker.mailboxes)),
@@ -84,6 +91,7 @@ impl Shards {
             (Arc::clone(&broker.meters), broker.clock),
         )
         .map_err(ServeError::Thread)?;
+        let uploads = broker.uploads();
         let handle = Handle::new(inboxes.clone());
         let upkeep = broker.upkeep(handle.clone());
         let mut shards = Shards { upkeep, threads: vec![thread], disk, peers, cleaner, life };
@@ -105,6 +113,9 @@ impl Shards {
                 disk: shards.disk.clone(),
                 views: Arc::clone(&broker.views),
                 catch_up: Arc::clone(&broker.catch_up),
+                cleaner: shards.cleaner.queue(),
+                uploads: Arc::clone(&uploads),
+                store: Arc::clone(&broker.store),
                 peers: Peers::new(id, Arc::clone(&broker.transport)),
                 transport: Arc::clone(&broker.transport),
                 life: Arc::clone(&broker.life),
@@ -161,7 +172,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         seed: Uuid::new_v4().as_u64_pair().0,
         run_id: high ^ low,
         identity: broker.identity.clone(),
-        defaults: broker.config.topic.clone().with_private_store(!broker.views.remote.is_configured()),
+        defaults: broker.config.topic.clone().with_private_store(!broker.store.is_configured()),
         budgets: broker.config.budgets,
         memory: broker.views.sizing.shard_memory(),
         snapshot_entries: SNAPSHOT_ENTRIES,
@@ -179,10 +190,20 @@ impl Broker {
         disk
     }
 
+    fn uploads(&self) -> Arc<Uploads> {
+        Arc::new(Uploads::new(
+            Arc::clone(&self.views),
+            Arc::clone(&self.store),
+            Arc::clone(&self.meters),
+            Arc::clone(&self.mailboxes),
+        ))
+    }
+
     fn upkeep(&self, handle: Handle) -> Upkeep {
         let (views, mailboxes) = (Arc::clone(&self.views), Arc::clone(&self.mailboxes));
         let (cluster_id, directory) = (self.about.cluster.clone(), Arc::clone(&self.about.directory));
-        Upkeep { views, handle, mailboxes, clock: self.clock, cluster_id, directory }
+        let store = Arc::clone(&self.store);
+        Upkeep { views, store, handle, mailboxes, clock: self.clock, cluster_id, directory }
     }
 
     fn contexts(&self, handle: Handle) -> Vec<RequestContext> {
@@ -191,6 +212,7 @@ impl Broker {
             handle,
             views: Arc::clone(&self.views),
             readers: self.readers.clone(),
+            store: Arc::clone(&self.store),
             clock: self.clock,
             life: Arc::clone(&self.life),
             meters: Arc::clone(&self.meters),

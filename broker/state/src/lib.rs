@@ -29,6 +29,7 @@ mod access;
 mod balancing;
 mod budgets;
 mod catalog;
+pub mod classic_consumers;
 mod command;
 mod groups;
 mod level;

@@ -10,8 +10,9 @@ use std::task::{Context, Poll};
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::connections::{Closer, Connection};
-use caudal_broker_runtime::stalls::Outstanding;
+use caudal_broker_runtime::connections::Connection;
+use caudal_broker_runtime::meters::closer::Closer;
+use caudal_broker_runtime::meters::outstanding::Outstanding;
 use caudal_broker_runtime::tls::{Mode, Proof};
 use caudal_broker_state::Quota;
 use caudal_proto::rpc::CLUSTER_ID_HEADER;

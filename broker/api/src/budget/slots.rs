@@ -14,9 +14,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::Poll;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::connections::Closer;
 use caudal_broker_runtime::meters::ShardMeter;
-use caudal_broker_runtime::stalls::Outstanding;
+use caudal_broker_runtime::meters::closer::Closer;
+use caudal_broker_runtime::meters::outstanding::Outstanding;
 use parking_lot::Mutex;
 
 use self::responses::Charges;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_inventory::{self as inventory, PlannedTakeover};
-use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::remote_store::RemoteStore;
 use caudal_broker_state::{Reply, Request};
 use caudal_proto::{methods, v1};
 use tokio::sync::Semaphore;
@@ -22,7 +22,7 @@ impl RequestContext {
     pub async fn list_remote_topics(&self) -> Result<v1::ListRemoteTopicsResponse, Refusal> {
         self.on_cluster()?;
         let now_ms = self.clock.wall_ms();
-        self.with_store(move |views| inventory::list(views, now_ms)).await
+        self.with_store(move |store| inventory::list(store, now_ms)).await
     }
 
     /// # Errors
@@ -39,7 +39,7 @@ impl RequestContext {
         let (allowed, now_ms) = (self.on_cluster()?, self.clock.wall_ms());
         let is_dry_run = request.validate_only;
         let (response, takeover) =
-            self.with_store(move |views| inventory::plan_takeover(views, request, now_ms)).await?;
+            self.with_store(move |store| inventory::plan_takeover(store, request, now_ms)).await?;
         if let Some(PlannedTakeover { schema_id_floor, request }) = takeover {
             let reserves_ids = !is_dry_run && schema_id_floor > self.views.catalog().schema_id_floor();
             let reservation = reserves_ids.then_some(Request::RaiseSchemaIdFloor(schema_id_floor));
@@ -73,7 +73,7 @@ impl RequestContext {
             return Err(Refusal::PartitionClosed { why: why.to_string() }.into());
         }
         let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-        Ok(self.with_store(move |views| inventory::verify(views, &reader, cursor, clock)).await?)
+        Ok(self.with_store(move |store| inventory::verify(store, &reader, cursor, clock)).await?)
     }
 
     /// # Errors
@@ -84,7 +84,7 @@ impl RequestContext {
     ) -> Result<v1::InspectRemotePartitionResponse, Refusal> {
         self.on_cluster()?;
         let clock = self.clock;
-        self.with_store(move |views| inventory::inspect(views, request, clock)).await
+        self.with_store(move |store| inventory::inspect(store, request, clock)).await
     }
 
     /// # Errors
@@ -94,17 +94,18 @@ impl RequestContext {
         request: v1::GetRemoteSchemasRequest,
     ) -> Result<v1::GetRemoteSchemasResponse, Refusal> {
         self.on_cluster()?;
-        self.with_store(move |views| inventory::schemas::fetch(views, &request.store_id)).await
+        self.with_store(move |store| inventory::schemas::fetch(store, &request.store_id)).await
     }
 
     async fn with_store<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Views) -> Result<T, Refusal> + Send + 'static,
+        work: impl FnOnce(&RemoteStore) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
         static CALLS: Semaphore = Semaphore::const_new(REMOTE_ADMIN_CALLS_MAX);
-        let (permit, views) = (CALLS.acquire().await, Arc::clone(&self.views));
+        let permit = CALLS.acquire().await;
+        let store = Arc::clone(&self.store);
         // The work outlives a request that is cancelled, and so must its permit.
-        let (result, _) = inventory::blocking(move || (work(&views), permit))
+        let (result, _) = inventory::blocking(move || (work(&store), permit))
             .await
             .map_err(|why| Refusal::Internal { why })?;
         result

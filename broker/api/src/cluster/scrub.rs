@@ -2,7 +2,7 @@
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
-use caudal_broker_runtime::scrub::Progress;
+use caudal_broker_runtime::views::scrub::Progress;
 use caudal_proto::{methods, v1};
 
 use crate::RequestContext;

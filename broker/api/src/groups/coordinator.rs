@@ -3,11 +3,10 @@
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{GroupDescription, GroupReply, GroupRequest, GroupSummary};
+use caudal_broker_state::{GroupDescription, GroupReply, GroupRequest, GroupSummary, classic_consumers};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1::PartitionError;
 
-use super::conversion;
 use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply, shown};
 use crate::topics::locate;
@@ -114,7 +113,7 @@ pub(crate) async fn describe(
     else {
         return Err(mismatched_reply());
     };
-    conversion::decode_members(&context.views.catalog(), &mut group);
+    classic_consumers::decode_members(&context.views.catalog(), &mut group);
     let is_shown = |id: &PartitionId| context.shows_topic_id(id.topic);
     group.offsets.retain(|(id, _)| is_shown(id));
     group.unassigned.retain(is_shown);

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
-    ClassicRequest, ClassicView, ConsumerMetadata, GroupReply, GroupRequest, MemberView,
+    ClassicRequest, ClassicView, ConsumerMetadata, GroupReply, GroupRequest, MemberView, classic_consumers,
 };
 use caudal_proto::name::GroupName;
 
-use super::conversion;
 use crate::RequestContext;
 use crate::errors::mismatched_reply;
 
@@ -102,6 +101,6 @@ impl RequestContext {
 
     /// Decodes the metadata of a classic consumer; `None` if these bytes are something else.
     pub fn consumer_metadata(&self, metadata: Bytes) -> Option<ConsumerMetadata> {
-        conversion::reads(&self.views.catalog(), metadata)
+        classic_consumers::consumer_metadata(&self.views.catalog(), metadata)
     }
 }

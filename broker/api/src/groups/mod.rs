@@ -32,7 +32,6 @@ pub use caudal_broker_state::{
 
 pub use self::classic::Read as TopicsRead;
 pub use self::commit::not_committed;
-pub use self::conversion::{conversion, reads as consumer_metadata};
 pub use self::coordinator::group as group_name;
 pub use self::page::{GroupPage, GroupQuery, ListedGroup};
 pub use self::subscribing::{assignor, unquoted as unquoted_pattern};

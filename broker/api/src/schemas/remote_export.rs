@@ -17,7 +17,7 @@ use crate::limits::SCHEMAS_EXPORT_MS;
 /// Only the leader of the registry's log exports. Never returns.
 pub(crate) async fn run(context: RequestContext) {
     let views = &context.views;
-    let pause = views.remote.upload_interval.min(Duration::from_millis(SCHEMAS_EXPORT_MS));
+    let pause = context.store.upload_interval.min(Duration::from_millis(SCHEMAS_EXPORT_MS));
     let mut exported = None;
     loop {
         sleep(pause).await;
@@ -38,13 +38,13 @@ pub(crate) async fn run(context: RequestContext) {
 
 /// Returns the store id with the end of the log that it has exported; `None` if the registry is unavailable.
 async fn export(context: &RequestContext, store_id: Uuid) -> Result<Option<(Uuid, i64)>, String> {
-    let views = Arc::clone(&context.views);
-    let exports = blocking(move || Exports::list_own(&views, store_id)).await??;
+    let store = Arc::clone(&context.store);
+    let exports = blocking(move || Exports::list_own(&store, store_id)).await??;
     let Ok((registry, log_end)) = context.read_schemas(super::Work::Read, None, contents).await else {
         return Ok(None);
     };
-    let views = Arc::clone(&context.views);
-    blocking(move || exports.add(&views, &registry, log_end.unsigned_abs())).await??;
+    let store = Arc::clone(&context.store);
+    blocking(move || exports.add(&store, &registry, log_end.unsigned_abs())).await??;
     Ok(Some((store_id, log_end)))
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_runtime::meters::workers::CleanerMeter;
+
 use super::{Writer, f};
 use crate::families::Family;
 use crate::monitor::RunningBroker;
@@ -16,7 +18,7 @@ struct Totals {
     last_cleaned_ms: Option<i64>,
 }
 
-pub(super) fn write(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {
+pub(super) fn write(broker: &RunningBroker, cleaner: &CleanerMeter, writer: &mut Writer<'_>) -> fmt::Result {
     let (mut topics, mut stuck) = (BTreeMap::<Arc<str>, Totals>::new(), 0_u32);
     for view in broker.views.all() {
         let Some(reader) = view.reader().filter(|_| view.config().compacts) else { continue };
@@ -36,6 +38,6 @@ pub(super) fn write(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Res
     family(&f::CLEAN_BYTES, |totals| Some(totals.clean_bytes as f64))?;
     family(&f::LAST_CLEANING, |totals| totals.last_cleaned_ms.map(|ms| ms as f64 / 1e3))?;
     writer.one(&f::STUCK_PARTITIONS, f64::from(stuck))?;
-    writer.one(&f::CLEANER_READ, broker.views.cleaner.bytes_read() as f64)?;
-    writer.one(&f::CLEANER_REMOVED, broker.views.cleaner.records_removed() as f64)
+    writer.one(&f::CLEANER_READ, cleaner.bytes_read() as f64)?;
+    writer.one(&f::CLEANER_REMOVED, cleaner.records_removed() as f64)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_runtime::meters::workers::UploadsMeter;
 use caudal_broker_runtime::remote_health;
 use caudal_proto::v1::RemoteStatistics;
 
@@ -11,7 +12,12 @@ use super::{Writer, f};
 use crate::families::Family;
 use crate::monitor::RunningBroker;
 
-pub(super) fn write(broker: &RunningBroker, now_ms: i64, writer: &mut Writer<'_>) -> fmt::Result {
+pub(super) fn write(
+    broker: &RunningBroker,
+    uploads: &UploadsMeter,
+    now_ms: i64,
+    writer: &mut Writer<'_>,
+) -> fmt::Result {
     let mut topics = BTreeMap::<Arc<str>, (RemoteStatistics, u64)>::new();
     for view in broker.views.all() {
         let Some((status, partition)) = remote_health::status(&broker.views, &view, now_ms) else { continue };
@@ -28,7 +34,7 @@ pub(super) fn write(broker: &RunningBroker, now_ms: i64, writer: &mut Writer<'_>
     family(&f::REMOTE_PENDING, |(total, _)| total.pending_bytes as f64)?;
     family(&f::REMOTE_LAG, |(total, _)| total.upload_lag_ms as f64 / 1e3)?;
     family(&f::REMOTE_MISSING, |(_, missing)| *missing as f64)?;
-    let (uploads, downloads) = (&broker.views.uploads, broker.readers.cold_stats());
+    let downloads = broker.readers.cold_stats();
     writer.one(&f::REMOTE_UPLOADS, uploads.objects() as f64)?;
     writer.one(&f::REMOTE_UPLOADED, uploads.bytes() as f64)?;
     writer.one(&f::REMOTE_UPLOAD_FAILURES, uploads.failures() as f64)?;

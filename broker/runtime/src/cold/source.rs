@@ -13,7 +13,7 @@ use caudal_broker_tiered::{Error, Store};
 use caudal_store::Location;
 
 use super::limits::LOG_INTERVAL_MS;
-use crate::views::Views;
+use crate::remote_store::RemoteStore;
 
 /// The totals of a broker's cold reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct ColdStats {
 
 #[derive(Default)]
 pub(super) struct Source {
-    views: Option<Arc<Views>>,
+    store: Option<Arc<RemoteStore>>,
     requests: AtomicU64,
     bytes: AtomicU64,
     errors: AtomicU64,
@@ -36,8 +36,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(views: Option<Arc<Views>>) -> Source {
-        Source { views, ..Source::default() }
+    pub(super) fn new(store: Option<Arc<RemoteStore>>) -> Source {
+        Source { store, ..Source::default() }
     }
 
     pub(super) fn stats(&self, cached_bytes: usize) -> ColdStats {
@@ -62,13 +62,13 @@ impl Source {
         }
     }
 
-    fn views(&self) -> io::Result<&Views> {
-        self.views.as_deref().ok_or_else(|| io::Error::other("this broker has no remote store"))
+    fn store(&self) -> io::Result<&RemoteStore> {
+        self.store.as_deref().ok_or_else(|| io::Error::other("this broker has no remote store"))
     }
 
     fn for_request(&self) -> io::Result<Location> {
         self.requests.fetch_add(1, Relaxed);
-        self.views()?.remote.location().map_err(io::Error::other)
+        self.store()?.location().map_err(io::Error::other)
     }
 }
 
@@ -92,11 +92,11 @@ impl Store for Source {
     }
 
     fn url(&self, name: &str) -> String {
-        let root = self.views().map(|views| views.remote.url()).unwrap_or_default();
+        let root = self.store().map(|store| store.url()).unwrap_or_default();
         format!("{}/{name}", root.trim_end_matches('/'))
     }
 
     fn check_identity(&self) -> io::Result<()> {
-        self.views()?.probe_store().map_err(io::Error::other)
+        self.store()?.probe().map_err(io::Error::other)
     }
 }

@@ -7,8 +7,9 @@ use std::thread::JoinHandle;
 use caudal_broker_base::ids::ShardId;
 use caudal_broker_log::{Disk, Fatal, Job, JobRunner};
 
-use super::{Context, DiskEvent};
+use super::Context;
 use crate::limits::REMOVAL_STEP_BYTES;
+use crate::mailbox::DiskEvent;
 use crate::removals::Remover;
 
 type ShardJobs = (ShardId, Vec<Job>);

@@ -9,11 +9,12 @@ use caudal_broker_base::ids::ShardId;
 use caudal_broker_log::Fatal;
 use parking_lot::{Condvar, Mutex};
 
-use super::{Context, DiskEvent};
+use super::Context;
 use crate::limits::{
     DIRECT_SYNC_BYTES_MIN, DIRECT_SYNCS_MAX, DIRECT_SYNCS_MIN, JOURNAL_TINY_WRITE_BYTES,
     TINY_DIRECT_SYNC_BYTES, WRITE_WINDOW_BYTES,
 };
+use crate::mailbox::DiskEvent;
 use crate::shard::{DirectSync, SyncPriority};
 
 pub(super) struct SyncThreads {

@@ -242,7 +242,9 @@ impl Handshakes {
         };
         let node = sender.node;
         match Incoming::new(frames, sender, permit) {
-            Ok(incoming) => transport.mailboxes[shard].post(&mut vec![Mail::Connection(Box::new(incoming))]),
+            Ok(incoming) => {
+                transport.mailboxes[shard].post(&mut vec![Mail::Connection(incoming.into_task(&transport))])
+            }
             Err(error) => tracing::debug!(%node, "a connection cannot be handed on: {error}"),
         }
     }

@@ -19,6 +19,7 @@ use super::envelope::{self, EnvelopeError, frame_bytes_max, is_small};
 use super::event::PeerEvent;
 use super::frame::{self, FrameError, Frames};
 use super::liveness::Stream;
+use crate::mailbox::ConnectionTask;
 use crate::tls::Detached;
 
 /// The broker that sends.
@@ -47,7 +48,7 @@ impl Sender {
 
 /// A connection after its hello, on its way to the shard that reads it.
 #[derive(Debug)]
-pub struct Incoming {
+pub(super) struct Incoming {
     stream: Detached,
     sender: Sender,
     permit: OwnedSemaphorePermit,
@@ -66,8 +67,18 @@ impl Incoming {
         Ok(Incoming { stream: frames.into_inner().detach()?, sender, permit })
     }
 
+    pub(super) fn into_task(self, transport: &Arc<Transport>) -> ConnectionTask {
+        // The transport owns the mailbox in which the task waits.
+        let transport = Arc::downgrade(transport);
+        ConnectionTask(Box::pin(async move {
+            if let Some(transport) = transport.upgrade() {
+                self.read(transport).await;
+            }
+        }))
+    }
+
     /// Reads the connection in the current runtime until it ends.
-    pub async fn read(self, transport: Arc<Transport>) {
+    async fn read(self, transport: Arc<Transport>) {
         let Incoming { stream, sender, permit } = self;
         match stream.attach() {
             Ok(stream) => {

@@ -7,14 +7,15 @@ use std::time::Duration;
 use caudal_broker_log::Pace;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::catch_up::RateLimit;
 use crate::clock::Clock;
-use crate::disk_budget::Class;
+use crate::disk_budget::{Class, DiskBudget};
+use crate::rate_limit::RateLimit;
 use crate::views::Views;
 
 /// The pace of the scrub; it also counts the bytes.
 pub(super) struct Steady {
     views: Arc<Views>,
+    disk_budget: Arc<DiskBudget>,
     clock: Clock,
     bytes_per_second: u64,
     state: Mutex<RateState>,
@@ -38,8 +39,13 @@ impl Drop for Ends {
 }
 
 impl Steady {
-    pub(super) fn new(views: Arc<Views>, clock: Clock, bytes_per_second: u64) -> Steady {
-        Steady { views, clock, bytes_per_second, state: Mutex::default(), ended: Condvar::new() }
+    pub(super) fn new(
+        views: Arc<Views>,
+        disk_budget: Arc<DiskBudget>,
+        clock: Clock,
+        bytes_per_second: u64,
+    ) -> Steady {
+        Steady { views, disk_budget, clock, bytes_per_second, state: Mutex::default(), ended: Condvar::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, RateState> {
@@ -57,7 +63,7 @@ impl Pace for Steady {
         }
         state.rate.bytes += bytes as u64;
         drop(state);
-        self.views.disk_budget.wait_for(Class::Scrub, bytes as u64);
+        self.disk_budget.wait_for(Class::Scrub, bytes as u64);
         self.views.scrub.read(bytes);
         Ok(())
     }
@@ -70,7 +76,7 @@ mod tests {
     #[test]
     fn who_waits_for_its_turn_is_let_go_at_the_end() {
         let views = Arc::new(Views::new(1));
-        let pace = Arc::new(Steady::new(Arc::clone(&views), Clock::start(), 1));
+        let pace = Arc::new(Steady::new(Arc::clone(&views), Arc::default(), Clock::start(), 1));
         let ends = Ends(Arc::clone(&pace));
         pace.before(1 << 30).unwrap();
         assert_eq!(views.scrub.progress().bytes, 1 << 30);

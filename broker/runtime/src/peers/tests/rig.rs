@@ -158,7 +158,7 @@ impl Broker {
             let mut mail = self.mailboxes[shard].take().into_iter();
             left = mail.find_map(|mail| if let Mail::Connection(left) = mail { Some(left) } else { None });
         }
-        tokio::spawn(left.unwrap().read(Arc::clone(&self.transport)));
+        tokio::spawn(left.unwrap().0);
     }
 
     /// Waits until this broker has closed a connection that its first shard may be reading.
@@ -179,8 +179,8 @@ impl Broker {
     fn take(&self, shard: usize) -> Vec<PeerEvent> {
         let told = |mail| match mail {
             Mail::Peer(event) => Some(event),
-            Mail::Connection(incoming) => {
-                tokio::spawn(incoming.read(Arc::clone(&self.transport)));
+            Mail::Connection(task) => {
+                tokio::spawn(task.0);
                 None
             }
             Mail::Message(_) | Mail::Input(_) | Mail::Disk(_) | Mail::Wake(_) | Mail::WakeTasks(_) => None,
