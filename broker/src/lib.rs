@@ -3,7 +3,8 @@
 //! From the bottom up (`docs/internals/architecture.md`):
 //! * [`ids`], [`refusal`], [`rights`], [`nearest`], [`trusted_time`]: what all others use;
 //! * [`mod@log`]: segments on the disk; [`state`]: topics, groups, producers; [`consensus`]: one Raft group;
-//! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;
+//! * [`node`]: the decisions of one shard; [`shard`]: those decisions with their logs;
+//! * [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;
 //! * [`api`]: the interface for listeners; [`grpc`], [`kafka`], [`kinesis`], [`pubsub`], [`schemas`] and [`http`]: the listeners.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
@@ -13,6 +14,7 @@ pub mod server;
 
 pub use caudal_broker_api as api;
 pub use caudal_broker_base::{ids, nearest, refusal, rights, trusted_time};
+pub use caudal_broker_config as config;
 pub use caudal_broker_grpc as grpc;
 pub use caudal_broker_http as http;
 pub use caudal_broker_kafka as kafka;
@@ -21,6 +23,7 @@ pub use caudal_broker_log as log;
 pub use caudal_broker_monitoring as monitoring;
 pub use caudal_broker_node::{self as node, consensus};
 pub use caudal_broker_pubsub as pubsub;
-pub use caudal_broker_runtime::{self as runtime, config};
+pub use caudal_broker_runtime as runtime;
 pub use caudal_broker_schemas as schemas;
+pub use caudal_broker_shard as shard;
 pub use caudal_broker_state as state;

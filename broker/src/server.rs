@@ -39,27 +39,26 @@ pub use self::seedless::SecondCluster;
 pub use crate::api::access::webhooks::Webhooks;
 use crate::api::server::About;
 use crate::config::Config;
+use crate::config::sizing::Sizing;
 use crate::ids::{PartitionId, TopicId};
 use crate::log::{Fatal, Folder, FolderError, Fs, Home, journal, meta};
 use crate::node::Identity;
-use crate::runtime::catch_up::CatchUpReader;
 use crate::runtime::clock::Clock;
-use crate::runtime::journaling::JournalPermit;
+use crate::runtime::disk::catch_up::CatchUpReader;
+use crate::runtime::disk::journaling::JournalPermit;
+use crate::runtime::disk::readers::Readers;
+use crate::runtime::disk::scrub::Scrubber;
+use crate::runtime::disk::{data_format, open_files, usage_report};
+use crate::runtime::health::{clock_watch, deleted_files, disk_space, rebuild_note, remote_health};
+use crate::runtime::host::memory;
 use crate::runtime::lifecycle::{Failure, Lifecycle, Phase};
-use crate::runtime::listener;
-use crate::runtime::mailbox::Mailbox;
+use crate::runtime::mail::mailbox::Mailbox;
 use crate::runtime::meters::Meters;
-use crate::runtime::peers::{PeerThread, Questions, Transport};
-use crate::runtime::readers::Readers;
-use crate::runtime::remote_store::RemoteStore;
-use crate::runtime::scrub::Scrubber;
-use crate::runtime::sizing::Sizing;
-use crate::runtime::tls::{Renewal, TlsError};
+use crate::runtime::net::listener;
+use crate::runtime::net::peers::{PeerThread, Questions, Transport};
+use crate::runtime::net::tls::{Renewal, TlsError};
+use crate::runtime::remote::store::RemoteStore;
 use crate::runtime::views::{Views, all_by_now};
-use crate::runtime::{
-    clock_watch, data_format, deleted_files, disk_space, disk_usage, memory, open_files, rebuild_note,
-    remote_health,
-};
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis, schemas};
 use begin::{Begin, OpenedFolder};
@@ -470,7 +469,7 @@ impl Broker {
             let root = self.folder.root().to_owned();
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
-                () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
+                () = usage_report::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
                 () = rebuild_note::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
                 () = open_files::watch(self.fs.file_cache(), &self.views) => {}

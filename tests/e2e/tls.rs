@@ -88,7 +88,7 @@ fn an_own_certificate_that_cannot_work_stops_the_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_authority_proves_a_subject_and_never_a_role() {
-    use caudal_broker::runtime::tls::{Acceptor, Port, Proof, Renewal};
+    use caudal_broker::runtime::net::tls::{Acceptor, Port, Proof, Renewal};
     let folder = tempfile::tempdir().unwrap();
     let (key, authority) = (KeyFile::create(folder.path()).unwrap(), Ca::generate());
     let sets = [key.setting(), set_file(folder.path(), "tls.client_authority", authority.pem())];

@@ -11,7 +11,7 @@ use caudal_broker::log::{
     Removals, Round, WrittenEnds,
 };
 use caudal_broker::node::{Effect, Identity, Input, Now, Options, Published, ShardMessage, shard_of};
-use caudal_broker::runtime::shard::{Shard, ShardEffect, ShardInput, ShardOptions};
+use caudal_broker::shard::{Shard, ShardEffect, ShardInput, ShardOptions};
 use caudal_broker::state::{TopicConfig, TopicDefaults};
 use caudal_harness::lying_fs::ROOT;
 

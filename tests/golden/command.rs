@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use caudal_broker::ids::{NodeId, Offset, PartitionId};
 use caudal_broker::log::{Fs, OpenMode, ReadError};
 use caudal_broker::node::{Acks, Batch, Call, Input};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{NewTopic, Request, TopicAlteration};
 use caudal_harness::lying_fs::{Crash, Fault, Op, ROOT};
 use caudal_proto::batch::{self, Builder, Codec, Producer};

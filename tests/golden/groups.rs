@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker::ids::{Offset, PartitionId, TopicId};
 use caudal_broker::node::{Call, Input};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{
     Beat, Commit, CommittedOffset, GroupReply, GroupRequest, NewOffset, Subscription,
 };

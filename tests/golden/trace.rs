@@ -3,7 +3,7 @@
 use caudal_broker::log::{Job, MetaField, Reader, Round};
 use caudal_broker::node::{Effect, Published, Receipt, Reply, ShardMessage, Voter};
 use caudal_broker::refusal::Refusal;
-use caudal_broker::runtime::shard::ShardEffect;
+use caudal_broker::shard::ShardEffect;
 use caudal_broker::state::{Catalog, Reply as ControlReply, TopicConfig};
 
 use crate::groups;

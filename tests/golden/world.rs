@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::log::{Fatal, Fs};
 use caudal_broker::node::{Input, Now, Ticket};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_harness::lying_fs::{Crash, LyingFs};
 
 use crate::broker::{Broker, SHARDS};

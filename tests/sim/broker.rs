@@ -14,11 +14,9 @@ use caudal_broker::node::{
     Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMessage,
     Ticket, shard_of,
 };
-use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
-use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
-use caudal_broker::runtime::shard::{
-    Adoption, LogRead, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
-};
+use caudal_broker::shard::cleaner::{CleanTask, KeyMapConfig};
+use caudal_broker::shard::control_rebuild::{Alone, Logs, why_lost};
+use caudal_broker::shard::{Adoption, LogRead, Shard, ShardEffect, ShardInput, ShardOptions, TierTask};
 use caudal_broker::state::{Catalog, TopicDefaults};
 use caudal_proto::peer;
 use prost::Message as _;

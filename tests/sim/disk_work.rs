@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use caudal_broker::limits::JOURNAL_BLOCK_BYTES_MAX;
 use caudal_broker::log::{Disk, Fatal, Job, Round};
 use caudal_broker::node::Now;
-use caudal_broker::runtime::shard::{DirectSync, Shard, SyncPriority};
+use caudal_broker::shard::{DirectSync, Shard, SyncPriority};
 
 #[derive(Default)]
 pub(crate) struct DiskWork {

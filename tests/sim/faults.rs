@@ -7,7 +7,7 @@ mod handovers;
 mod stored_log;
 
 use caudal_broker::node::Input;
-use caudal_broker::runtime::shard::{Shard, ShardInput};
+use caudal_broker::shard::{Shard, ShardInput};
 use caudal_harness::lying_fs::{self, Crash, Op};
 
 use crate::agreement::partitions;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker::ids::Offset;
 use caudal_broker::log::ReadError;
-use caudal_broker::runtime::follower_reads::Follower;
+use caudal_broker::shard::follower_reads::Follower;
 use caudal_harness::history::{Event, Partition};
 
 use crate::world::{PARTITIONS, World, partition_id};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker::log::{Fatal, Fs};
 use caudal_broker::node::{Founder, Identity, Input, Probe};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{LEVEL, NewMember};
 use caudal_broker::trusted_time::TrustedTime;
 use caudal_harness::lying_fs::{Crash, LyingFs};

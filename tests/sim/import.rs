@@ -5,8 +5,8 @@ use caudal_broker::ids::{Offset, PartitionId, Term};
 use caudal_broker::log::ReadError;
 use caudal_broker::node::{Acks, Call, Import, Input, Published, Reply};
 use caudal_broker::refusal::Refusal;
-use caudal_broker::runtime::cleaner::KeyMapConfig;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
+use caudal_broker::shard::cleaner::KeyMapConfig;
 use caudal_proto::batch::{self, Builder, Codec, Header, Producer, Unpacked};
 
 use crate::compaction::model::{Model, check_searches, decode, read};

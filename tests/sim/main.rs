@@ -45,7 +45,7 @@ extern crate self as caudal_broker;
 use caudal_broker_base::{ids, refusal, rights, trusted_time};
 use caudal_broker_log as log;
 use caudal_broker_node::{self as node, consensus};
-use caudal_broker_runtime::{self as runtime, limits};
+use caudal_broker_shard::{self as shard, limits};
 use caudal_broker_state as state;
 
 use faults::Fault;

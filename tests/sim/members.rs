@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use caudal_broker::ids::{Offset, PartitionId, TopicId};
 use caudal_broker::node::{Call, Input, Ticket};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{Beat, Commit, GroupRequest, NewOffset, Subscription};
 use caudal_proto::name::GroupName;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::node::Input;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_proto::peer;
 
 use crate::rng::Rng;

@@ -23,7 +23,7 @@ mod stale_catalog;
 use bytes::Bytes;
 use caudal_broker::ids::PartitionId;
 use caudal_broker::node::{Acks, Call, Input, Receipt, Reply};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_harness::lying_fs::Crash;
 use caudal_proto::peer;
 

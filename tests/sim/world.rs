@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker::ids::{Offset, PartitionId, ReplicaId, TopicId};
 use caudal_broker::node::{Acks, Call, Input, Now, Reply, Ticket};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{NewTopic, Request};
 use caudal_harness::history::{Event, Partition, RecordId};
 

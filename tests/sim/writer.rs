@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use caudal_broker::node::{Acks, Batch, Call, Input, Ticket};
 use caudal_broker::refusal::Refusal;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_harness::history::{Event, Partition, RecordId};
 use caudal_proto::batch::{self, Builder, Codec, Producer};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 13] = [
+const LAYERS: [&str; 15] = [
     "base",
     "fs",
     "log",
@@ -15,6 +15,8 @@ const LAYERS: [&str; 13] = [
     "registry",
     "balancer",
     "node",
+    "config",
+    "shard",
     "runtime",
     "inventory",
     "api",
@@ -55,7 +57,11 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "transfer" => {
             is_protocol || matches!(other, "caudal-client" | "caudal-store" | "caudal-transfer-kafka")
         }
-        "broker/tiered" | "broker/runtime" | "broker/inventory" if other == "caudal-store" => true,
+        "broker/tiered" | "broker/config" | "broker/runtime" | "broker/inventory"
+            if other == "caudal-store" =>
+        {
+            true
+        }
         "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(

@@ -19,9 +19,9 @@ const UNFINISHED: &[&str] = &[
 const UNSAFE: &[(&str, &str)] = &[
     ("broker/fs/src/disk_fs/writeback.rs", "a system call that no dependency makes safe"),
     ("broker/fs/src/mmap.rs", "a file that is mapped can change"),
-    ("broker/runtime/src/memory.rs", "calls of the C library that no crate makes safe"),
-    ("broker/runtime/src/socket/round_trip.rs", "a socket option that no dependency offers"),
-    ("broker/runtime/src/socket/tracking.rs", "it resets the sockets of a blocked thread"),
+    ("broker/runtime/src/host/memory.rs", "calls of the C library that no crate makes safe"),
+    ("broker/runtime/src/net/socket/round_trip.rs", "a socket option that no dependency offers"),
+    ("broker/runtime/src/net/socket/tracking.rs", "it resets the sockets of a blocked thread"),
     ("tests/harness/counting.rs", "an allocator that counts"),
 ];
 

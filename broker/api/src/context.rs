@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::ShardId;
 use caudal_broker_base::usage::Usage;
-use caudal_broker_runtime::background::ReplayThread;
 use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::disk::readers::Readers;
+use caudal_broker_runtime::host::background::ReplayThread;
 use caudal_broker_runtime::lifecycle::{Lifecycle, Stopping};
 use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::meters::groups::GroupsMeter;
-use caudal_broker_runtime::readers::Readers;
-use caudal_broker_runtime::remote_store::RemoteStore;
+use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_runtime::views::Views;
 
 use crate::access::Security;
@@ -124,7 +124,7 @@ impl RequestContext {
 
     /// Whether the listeners offer TLS.
     pub fn has_tls(&self) -> bool {
-        self.about.directory.tls().mode() != caudal_broker_runtime::tls::Mode::Open
+        self.about.directory.tls().mode() != caudal_broker_runtime::net::tls::Mode::Open
     }
 
     pub fn data_dir(&self) -> &Path {

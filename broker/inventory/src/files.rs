@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_broker_log::Epoch;
-use caudal_broker_runtime::peers::Directory;
-use caudal_broker_runtime::store_check::{ForeignWrite, cluster_file};
+use caudal_broker_runtime::net::peers::Directory;
+use caudal_broker_runtime::views::store_check::{ForeignWrite, cluster_file};
 use caudal_broker_state::{Annotations, Catalog, ConfigSource, ConfigValue, Topic, TopicValues};
 use caudal_broker_tiered::{epoch_name, parse_epoch, topic_directory};
 use caudal_store::Location;

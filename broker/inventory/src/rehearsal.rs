@@ -6,7 +6,7 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::ObjectId;
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::remote_store::RemoteStore;
+use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_state::{ConfigSource, ConfigValue, TopicConfig};
 use caudal_broker_tiered::{Adopted, AdoptionError, Defect, Error, Name, Objects};
 use caudal_proto::v1;

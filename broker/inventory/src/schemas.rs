@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::remote_store::RemoteStore;
-use caudal_broker_runtime::store_check::cluster_file;
+use caudal_broker_runtime::remote::store::RemoteStore;
+use caudal_broker_runtime::views::store_check::cluster_file;
 use caudal_broker_state::limits::SCHEMA_IDS_SKIPPED;
 use caudal_proto::checksum::crc32c;
 use caudal_proto::v1;

@@ -1,7 +1,7 @@
 //! Turns a topic in the store into a request that creates it in this cluster. Nothing is written to the store before that.
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::remote_store::RemoteStore;
+use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_state::{FoundTopic, NewTopic, RemoteChange, RemoteRequest, Takeover};
 use caudal_broker_tiered::{parse_epoch, partition_directory};
 use caudal_proto::v1;

@@ -4,7 +4,7 @@ use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{OffsetRange, Reader};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::remote_store::RemoteStore;
+use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_tiered::{Name, Objects};
 use caudal_proto::v1;
 

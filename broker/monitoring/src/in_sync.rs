@@ -2,8 +2,8 @@
 //! replaces. A rolling restart waits for both.
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
-use caudal_broker_runtime::partition_view::PartitionState;
 use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::views::partition_view::PartitionState;
 use caudal_broker_state::{Catalog, PartitionPlacement};
 use caudal_proto::peer::PartitionStatus;
 

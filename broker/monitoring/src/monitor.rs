@@ -6,16 +6,16 @@ use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::demotion::explain;
-use caudal_broker_runtime::handle::Handle;
+use caudal_broker_runtime::disk::readers::Readers;
+use caudal_broker_runtime::health::demotion::explain;
 use caudal_broker_runtime::lifecycle::{Lifecycle, Needed, Phase};
-use caudal_broker_runtime::mailbox::Mailbox;
+use caudal_broker_runtime::mail::handle::Handle;
+use caudal_broker_runtime::mail::mailbox::Mailbox;
 use caudal_broker_runtime::meters::Meters;
-use caudal_broker_runtime::peers::Transport;
-use caudal_broker_runtime::problems::ProblemKind;
-use caudal_broker_runtime::readers::Readers;
-use caudal_broker_runtime::tls::{Acceptor, Port, Tls};
+use caudal_broker_runtime::net::peers::Transport;
+use caudal_broker_runtime::net::tls::{Acceptor, Port, Tls};
 use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::views::problems::ProblemKind;
 
 use super::in_sync;
 use caudal_broker_api::RequestContext;

@@ -7,7 +7,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use caudal_broker_node::ShardStats;
-use caudal_broker_runtime::process::{self, DiskReading};
+use caudal_broker_runtime::host::process;
+use caudal_broker_runtime::host::process::DiskReading;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;

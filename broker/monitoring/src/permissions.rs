@@ -6,7 +6,7 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{Credentials, Needs, Operation};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::lifecycle::Phase;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 
 use crate::monitor::{Monitor, Probe};
 use crate::page::{self, Detail};

@@ -223,3 +223,18 @@ pub const COPY_BELOW_BYTES: usize = 4 * 1024;
 
 /// The largest block for such copies.
 pub const SMALL_BATCHES_BLOCK_BYTES: usize = 16 * 1024;
+
+/// Bytes of entries that are read at a time for a follower that is far behind. They travel in one message, with the batch that
+/// crosses the limit. It is larger than [`PEER_MESSAGE_BYTES_MAX`], because the follower syncs each message. It is not much
+/// larger, because other partitions wait while the follower's shard writes it.
+pub const CATCH_UP_BYTES: usize = 2 * 1024 * 1024;
+
+/// A broker that sent nothing for this long counts as down.
+pub const PEER_SILENCE_MS: u64 = 300;
+
+/// The longest such time, for a broker that was only slow: it doubles with each false alarm. By then the partitions' own
+/// election timeouts have passed.
+pub const PEER_SILENCE_MS_MAX: u64 = 8 * PEER_SILENCE_MS;
+
+/// A connection between brokers whose bytes are not acknowledged, or not read, for this long is closed.
+pub const PEER_UNACKED_MS: u32 = 5_000;

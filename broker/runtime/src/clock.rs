@@ -1,5 +1,7 @@
 //! The only file of the broker that reads a clock; all other code takes the time as an argument.
 
+pub mod alarm;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

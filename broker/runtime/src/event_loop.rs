@@ -10,6 +10,10 @@
 //! The loop is a task of the shard's own runtime, not its root: a task of the same thread is woken without a system call. Tasks
 //! that become ready together all queue their batches before the loop runs, so one pass writes all of them.
 
+mod assignments;
+pub mod elections;
+pub mod polling;
+
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,34 +24,34 @@ use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
 use caudal_broker_log::{Committed, Fatal};
 use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published, Reply, Ticket};
+use caudal_broker_shard::{DirectSyncDone, LogRead, RepairStep, Shard, ShardEffect, ShardInput};
 use caudal_broker_state::{Catalog, TopicConfig};
 use caudal_proto::peer::PartitionStatus;
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use super::assignments::{Assignments, DiskJobs};
-use super::catch_up::CatchUpReader;
-use super::cleaner::Cleaner;
-use super::clock::Clock;
-use super::disk::DiskQueues;
-use super::elections::Elections;
-use super::handle::{ShardCall, Submission};
-use super::lifecycle::Lifecycle;
-use super::mailbox::{Mail, Mailbox};
-use super::meters::ShardMeter;
-use super::partition_view::PartitionView;
-use super::peers::{Contact, PeerEvent, Peers, Transport, Undelivered};
-use super::polling::Polling;
-use super::problems::ProblemKind;
-use super::remote_store::RemoteStore;
-use super::shard::{DirectSyncDone, LogRead, RepairStep, Shard, ShardEffect, ShardInput};
-use super::sleepers;
-use super::tickets::{ReplyTo, Tickets};
-use super::uploads::Uploads;
-use super::views::Views;
+use self::assignments::{Assignments, DiskJobs};
+use self::elections::Elections;
+use self::polling::Polling;
+use crate::clock::Clock;
+use crate::disk::catch_up::CatchUpReader;
+use crate::disk::cleaner::Cleaner;
+use crate::disk::threads::DiskQueues;
+use crate::lifecycle::Lifecycle;
 use crate::limits;
-use crate::mailbox::DiskEvent;
+use crate::mail::handle::{ShardCall, Submission};
+use crate::mail::mailbox::{DiskEvent, Mail, Mailbox};
+use crate::mail::peer_event::{PeerEvent, Undelivered};
+use crate::mail::sleepers;
+use crate::mail::tickets::{ReplyTo, Tickets};
+use crate::meters::ShardMeter;
+use crate::net::peers::{Contact, Peers, Transport};
+use crate::remote::store::RemoteStore;
+use crate::remote::uploads::Uploads;
+use crate::views::Views;
+use crate::views::partition_view::PartitionView;
+use crate::views::problems::ProblemKind;
 
 /// Everything that a loop works with.
 pub struct Parts {

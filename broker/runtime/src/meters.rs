@@ -10,6 +10,7 @@ pub mod kafka;
 pub mod outstanding;
 pub mod progress;
 pub mod requests;
+pub mod stalls;
 pub mod traffic;
 pub mod workers;
 
@@ -21,9 +22,9 @@ use caudal_broker_log::journal::JournalStats;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::disk_budget::DiskBudget;
-use super::stalls::Stalls;
+use self::stalls::Stalls;
 use crate::limits::DIRECT_SYNCS_MAX;
+use crate::pacing::disk_budget::DiskBudget;
 use groups::GroupsMeter;
 use histogram::Histogram;
 use kafka::KafkaMeter;

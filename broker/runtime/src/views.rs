@@ -2,7 +2,15 @@
 //! does no I/O: the services that do depend on it.
 
 pub mod demotion;
+pub mod isolation;
+mod leaders;
+pub mod move_rate;
+pub mod partition_view;
+pub mod problems;
 pub mod scrub;
+pub mod store_check;
+pub mod usage;
+pub mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +18,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_config::sizing::Sizing;
 use caudal_broker_node::NO_ROOM_FOR_LOG;
 use caudal_broker_state::{AUDIT_TOPIC, Catalog, Topic};
 use caudal_proto::peer::PartitionStatus;
@@ -17,16 +26,15 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use self::demotion::Demotion;
+use self::isolation::Isolation;
+use self::move_rate::MoveRate;
+use self::partition_view::PartitionView;
+use self::problems::Problems;
 use self::scrub::Scrub;
-use super::catch_up::MoveRate;
-use super::isolation::Isolation;
-use super::meters::traffic::Traffic;
-use super::partition_view::PartitionView;
-use super::problems::Problems;
-use super::sizing::Sizing;
-use super::store_check::StoreCheck;
-use super::usage::UsageSources;
+use self::store_check::StoreCheck;
+use self::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
+use crate::meters::traffic::Traffic;
 
 /// Every partition with a replica here, the catalog, and this broker's number.
 pub struct Views {
@@ -259,5 +267,4 @@ pub fn all_by_now<T>(all: impl Iterator<Item = T>, seen: &mut usize, is_so: impl
 }
 
 #[cfg(test)]
-#[path = "views_tests.rs"]
 mod tests;

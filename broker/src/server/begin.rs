@@ -20,10 +20,10 @@ use crate::ids::PartitionId;
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_EXPECTED_BESIDE_LOGS, FILES_RESERVED};
 use crate::log::{DiskFs, Folder, Fs, Home, MetaLog, journal};
 use crate::runtime::clock::Clock;
-use crate::runtime::control_rebuild::{Alone, Logs, why_lost};
+use crate::runtime::host::system_limits;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::peers::Transport;
-use crate::runtime::system_limits;
+use crate::runtime::net::peers::Transport;
+use crate::shard::control_rebuild::{Alone, Logs, why_lost};
 use crate::state::FIRST_NODE;
 
 /// What a starting broker needs to find its place.

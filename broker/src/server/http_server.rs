@@ -11,9 +11,9 @@ use crate::http::{ConsoleOptions, HttpThreads, Logins};
 use crate::monitoring::Monitor;
 use crate::runtime::clock::Clock;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::listener;
 use crate::runtime::meters::Meters;
-use crate::runtime::tls::Tls;
+use crate::runtime::net::listener;
+use crate::runtime::net::tls::Tls;
 
 /// The listener's thread, and what its pages show from the first moment.
 pub(super) struct HttpServer {

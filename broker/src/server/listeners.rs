@@ -13,15 +13,16 @@ use super::ServeError;
 use crate::api::listener::{Listener, Method, Protocol};
 use crate::api::{self, RequestContext};
 use crate::config::Config;
+use crate::config::sizing::Sizing;
 use crate::limits::{CONNECTIONS_PER_SHARD_MAX, STOP_GRACE_MS, WAITS_QUIETLY_MS};
 use crate::log::Fatal;
-use crate::runtime::accepting::{ClientListener, ClientSockets, ConnectionLimit, FromBrokers};
+use crate::runtime::host::system_limits;
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::meters::ShardMeter;
-use crate::runtime::peers::Transport;
-use crate::runtime::sizing::Sizing;
-use crate::runtime::tls::{Acceptor, Tls};
-use crate::runtime::{listener, system_limits};
+use crate::runtime::net::accepting::{ClientListener, ClientSockets, ConnectionLimit, FromBrokers};
+use crate::runtime::net::listener;
+use crate::runtime::net::peers::Transport;
+use crate::runtime::net::tls::{Acceptor, Tls};
 use crate::{grpc, kafka, kinesis, pubsub, schemas};
 
 /// Every listener for clients.

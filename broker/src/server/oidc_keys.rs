@@ -12,7 +12,7 @@ use super::key_url::KeyUrl;
 use crate::api::server::{KeySet, Provider};
 use crate::config::{Config, ConfigError, Oidc, read_text};
 use crate::limits::{OIDC_FETCH_PAUSE_MS, OIDC_REFRESH_MS, OIDC_RELOAD_MS};
-use crate::runtime::problems::{ProblemKind, Problems};
+use crate::runtime::views::problems::{ProblemKind, Problems};
 
 /// A provider, and the source of its keys.
 pub struct OidcKeys {

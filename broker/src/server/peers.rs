@@ -12,16 +12,18 @@ use uuid::Uuid;
 
 use crate::api::{self, RequestContext};
 use crate::config::Config;
+use crate::config::sizing::Sizing;
 use crate::ids::{NodeId, PartitionId, ReplicaId};
 use crate::log::Home;
 use crate::node::{Founder, Identity};
 use crate::refusal::Refusal;
 use crate::runtime::clock::Clock;
-use crate::runtime::handle::Handle;
-use crate::runtime::mailbox::Mailbox;
-use crate::runtime::peers::{Answering, Contact, Directory, Me, Membership, Newcomers, Questions, Transport};
-use crate::runtime::sizing::Sizing;
-use crate::runtime::tls::Tls;
+use crate::runtime::mail::handle::Handle;
+use crate::runtime::mail::mailbox::Mailbox;
+use crate::runtime::net::peers::{
+    Answering, Contact, Directory, Me, Membership, Newcomers, Questions, Transport,
+};
+use crate::runtime::net::tls::Tls;
 use crate::runtime::views::Views;
 use crate::state::{FIRST_NODE, LEVEL, NewMember, Reply, Request};
 

@@ -15,8 +15,8 @@ use crate::log::{
     Voters, journal, meta,
 };
 use crate::node::limits::CONTROL_VOTERS;
-use crate::runtime::control_rebuild::Generation;
 use crate::runtime::limits::CONTROL_ENTRIES_LEFT_OUT;
+use crate::shard::control_rebuild::Generation;
 use crate::state::{BrokerReport, Catalog, Command, LogReport, PlanError, RebuildPlan};
 
 const CONTROL: PartitionId = PartitionId::CONTROL;

@@ -15,9 +15,9 @@ use crate::ids::{Index, PartitionId};
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_PER_RECOVERY_THREAD, RECOVERY_PROGRESS_MS};
 use crate::log::{Fs, Log, LogConfig, MetaLog};
 use crate::node::shard_of;
-use crate::runtime::control_rebuild::Logs;
+use crate::runtime::host::system_limits;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::system_limits;
+use crate::shard::control_rebuild::Logs;
 use crate::state::TopicConfig;
 
 /// Threads for each core: recovery waits for the disk more than it computes.

@@ -2,10 +2,10 @@
 
 use super::listeners::Ports;
 use crate::config::Config;
+use crate::config::machine_memory::{MachineMemory, default_setting};
+use crate::config::sizing::Sizing;
 use crate::limits::MEMORY_BYTES_PER_SHARD;
-use crate::runtime::machine_memory::{MachineMemory, default_setting};
-use crate::runtime::sizing::Sizing;
-use crate::runtime::system_limits;
+use crate::runtime::host::system_limits;
 use crate::state::ReplicaLimit;
 
 pub(super) struct Resources {

@@ -6,7 +6,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::limits::{OUTDATED_CHECKS, STRANGER_CHECK_MS};
 use crate::node::CONTROL_LOST_END;
 use crate::node::limits::CONTROL_VOTERS;
-use crate::runtime::peers::Transport;
+use crate::runtime::net::peers::Transport;
 use crate::runtime::views::Views;
 
 /// Returns when the replica of the control partition has closed because it lacks acknowledged entries. Only a start replaces it.

@@ -11,9 +11,9 @@ use super::begin::is_loopback;
 use crate::limits::{SEEDLESS_EXITS_MS, SEEDLESS_UNCONFIRMED_MS, STRANGER_CHECK_MS, STRANGER_WARNING_MS};
 use crate::log::Home;
 use crate::runtime::clock::Clock;
-use crate::runtime::peers::{Me, Stranger, Transport};
-use crate::runtime::problems::ProblemKind;
+use crate::runtime::net::peers::{Me, Stranger, Transport};
 use crate::runtime::views::Views;
+use crate::runtime::views::problems::ProblemKind;
 
 const NO_SEEDS: &str = "its seeds name no other broker, so on an empty disk it would found a second cluster: add the other \
                         brokers to its cluster.seeds, and restart it";

@@ -17,22 +17,23 @@ use crate::limits::{self, GROUP_PARTITIONS, RESTING_FROM_REPLICAS, SNAPSHOT_ENTR
 use crate::log::{Disk, MemoryFolder, MetaLog, WrittenEnds};
 use crate::monitoring::{Monitor, RunningBroker};
 use crate::node::Options;
-use crate::runtime::cleaner::CleanerThread;
-use crate::runtime::control_rebuild::Logs;
+use crate::runtime::disk::cleaner::CleanerThread;
+use crate::runtime::disk::threads;
+use crate::runtime::event_loop::polling::Polling;
 use crate::runtime::event_loop::{EventLoop, Parts};
-use crate::runtime::handle::{Handle, ShardCall};
+use crate::runtime::health::clock_watch;
 use crate::runtime::lifecycle::{Lifecycle, Phase};
-use crate::runtime::peers::{PeerThread, Peers};
-use crate::runtime::polling::Polling;
-use crate::runtime::shard::{Shard, ShardOptions};
-use crate::runtime::uploads::Uploads;
-use crate::runtime::{clock_watch, disk};
+use crate::runtime::mail::handle::{Handle, ShardCall};
+use crate::runtime::net::peers::{PeerThread, Peers};
+use crate::runtime::remote::uploads::Uploads;
+use crate::shard::control_rebuild::Logs;
+use crate::shard::{Shard, ShardOptions};
 
 /// The running threads.
 pub(super) struct Shards {
     threads: Vec<JoinHandle<()>>,
     /// The disk thread runs as long as this or a copy of it exists.
-    disk: disk::DiskQueues,
+    disk: threads::DiskQueues,
     /// It ends last: accepted batches are answered only when other brokers have them.
     peers: PeerThread,
     cleaner: CleanerThread,
@@ -84,7 +85,7 @@ impl Shards {
             rate,
         )
         .map_err(ServeError::Thread)?;
-        let (disk, thread) = disk::start(
+        let (disk, thread) = threads::start(
             (disk, broker.journal.clone()),
             (done, Arc::clone(&broker.mailboxes)),
             Arc::clone(&life),

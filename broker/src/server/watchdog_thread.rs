@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use super::Broker;
-use crate::runtime::block_device::BlockDevice;
+use crate::runtime::health::{demotion, watchdog};
+use crate::runtime::host::block_device::BlockDevice;
 use crate::runtime::lifecycle::Phase;
-use crate::runtime::{demotion, watchdog};
 
 /// The thread works while the broker serves clients, and exits when the broker begins to shut down.
 pub(super) fn start(broker: &Broker) -> io::Result<JoinHandle<()>> {

@@ -1,7 +1,7 @@
 //! The broker's own formats: whatever the bytes are, a decoder answers. Those of something real with a few changes come
 //! furthest. What it takes it must write and read again as the same.
 //!
-//! Batches are in `proto/src/batch/tests/hostile.rs`, what peers say in `broker/runtime/src/peers/tests/hostile.rs`.
+//! Batches are in `proto/src/batch/tests/hostile.rs`, what peers say in `broker/runtime/src/net/peers/tests/hostile.rs`.
 
 use std::fmt::Debug;
 

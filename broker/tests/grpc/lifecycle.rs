@@ -1,7 +1,7 @@
 //! Start, stop, start again; and what keeps a broker from starting.
 
 use caudal_broker::config::Config;
-use caudal_broker::runtime::peers::{Directory, Me, QuestionConnection};
+use caudal_broker::runtime::net::peers::{Directory, Me, QuestionConnection};
 use caudal_broker::server::{self, ServeError};
 use caudal_proto::batch::Codec;
 use caudal_proto::peer::{Question, Who, answer, question};

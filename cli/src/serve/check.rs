@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use caudal_broker::config::{Config, Setting, Source};
-use caudal_broker::runtime::tls::Renewal;
+use caudal_broker::runtime::net::tls::Renewal;
 use caudal_broker::server::{OidcKeys, Webhooks, check_secured};
 use serde::Serialize;
 

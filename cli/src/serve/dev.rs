@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::io;
 use std::process::ExitCode;
 
-use caudal_broker::runtime::memory;
+use caudal_broker::runtime::host::memory;
 use caudal_broker::server::Ready;
 use caudal_display::escape::shell_word;
 use serde_json::json;

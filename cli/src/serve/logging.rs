@@ -110,11 +110,10 @@ fn by_crate(directives: &str) -> String {
     let translate = |directive: &str| {
         let Some(path) = directive.strip_prefix("caudal_broker::") else { return directive.to_owned() };
         match path.split([':', '=', '[']).next().unwrap_or_default() {
-            "log" | "state" | "node" | "runtime" | "api" | "grpc" | "kafka" | "http" => {
+            "log" | "state" | "node" | "config" | "shard" | "runtime" | "api" | "grpc" | "kafka" | "http" => {
                 format!("caudal_broker_{path}")
             }
             "consensus" => format!("caudal_broker_node::{path}"),
-            "config" => format!("caudal_broker_runtime::{path}"),
             _ => directive.to_owned(),
         }
     };
@@ -135,14 +134,14 @@ mod tests {
     fn the_documented_paths_select_the_lines_of_their_crates() {
         use tracing::{Level, enabled};
 
-        let paths = "caudal_broker::runtime::peers=debug, caudal_broker::consensus=debug,caudal_broker::server=debug,warn";
+        let paths = "caudal_broker::runtime::net::peers=debug, caudal_broker::consensus=debug,caudal_broker::server=debug,warn";
         let subscriber =
             tracing_subscriber::fmt().with_env_filter(filter(Some(paths), LogLevel::Info).unwrap());
         tracing::subscriber::with_default(subscriber.finish(), || {
-            assert!(enabled!(target: "caudal_broker_runtime::peers::link", Level::DEBUG));
+            assert!(enabled!(target: "caudal_broker_runtime::net::peers::link", Level::DEBUG));
             assert!(enabled!(target: "caudal_broker_node::consensus::replica", Level::DEBUG));
             assert!(enabled!(target: "caudal_broker::server::begin", Level::DEBUG));
-            assert!(!enabled!(target: "caudal_broker_runtime::shard", Level::INFO));
+            assert!(!enabled!(target: "caudal_broker_runtime::disk", Level::INFO));
         });
         let subscriber = tracing_subscriber::fmt().with_env_filter(filter(None, LogLevel::Info).unwrap());
         tracing::subscriber::with_default(subscriber.finish(), || {

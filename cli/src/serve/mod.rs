@@ -9,7 +9,7 @@ mod signals;
 use std::path::PathBuf;
 
 use caudal_broker::config::{self, Config};
-use caudal_broker::runtime::memory;
+use caudal_broker::runtime::host::memory;
 use caudal_broker::server::{self, Ready, ServeError};
 use rustix::fs::Mode;
 

@@ -3,7 +3,7 @@
 
 use caudal_broker::api::access::SubjectName;
 use caudal_broker::config::UserRules;
-use caudal_broker::runtime::tls::java_subject;
+use caudal_broker::runtime::net::tls::java_subject;
 use caudal_tests::repository::in_repository;
 use x509_cert::der::Decode;
 use x509_cert::name::Name;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::{Fs, ReadError, inspect_clean_file, paths};
 use caudal_broker::node::Published;
-use caudal_broker::runtime::cleaner::KeyMapConfig;
+use caudal_broker::shard::cleaner::KeyMapConfig;
 use caudal_broker::state::{Request, TopicAlteration};
 use caudal_harness::lying_fs::ROOT;
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::{OffsetRange, ReadError, Reader};
 use caudal_broker::node::{Acks, Batch, Call, Input, Probe, Reply};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::Request;
 use caudal_harness::lying_fs::Crash;
 use caudal_proto::batch::{self, Builder, Codec};

@@ -7,7 +7,7 @@ use caudal_broker::limits::{PEER_SILENCE_MS, PEER_SILENCE_MS_MAX};
 use caudal_broker::node::Input;
 use caudal_broker::node::demotion::limits::{LARGE_PROBE_MS, PROBE_MS, PROBE_TIMEOUT_MS, STEP_MS};
 use caudal_broker::node::demotion::{Assessment, Monitor, Observation, is_hung};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 
 use super::connections::{Envelope, Payload, ProbeId, shard_for};
 use super::simulation::SLICE_MS;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use caudal_broker::ids::{PartitionId, TopicId};
 use caudal_broker::node::{Acks, Call, Input, Reply};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{self, NewTopic, Request, TopicAlteration};
 
 use super::connections::shard_for;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_broker::ids::PartitionId;
 use caudal_broker::node::Input;
 use caudal_broker::node::demotion::{Assessment, Observation, Verdict};
-use caudal_broker::runtime::cleaner::KeyMapConfig;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
+use caudal_broker::shard::cleaner::KeyMapConfig;
 use caudal_harness::lying_fs::Crash;
 
 use super::clients::Client;

@@ -2,7 +2,7 @@
 
 use caudal_broker::ids::PartitionId;
 use caudal_broker::node::{Call, Input};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 
 use crate::agreement::partitions;
 use crate::hosts::node;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use caudal_broker::ids::{PartitionId, TopicId};
 use caudal_broker::node::{Call, Input, Reply};
 use caudal_broker::refusal::{GroupRefusal, Refusal};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{GroupReply, GroupRequest};
 use caudal_broker_queues::{Action, Configure, Definition, Request, Response, Rules, Topic};
 

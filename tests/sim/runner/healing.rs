@@ -4,7 +4,7 @@
 
 use caudal_broker::ids::PartitionId;
 use caudal_broker::node::Input;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 
 use super::narrator::Narrator;
 use crate::agreement::{partitions, standing};

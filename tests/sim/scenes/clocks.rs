@@ -4,7 +4,7 @@ use caudal_broker::ids::{Offset, PartitionId, TopicId};
 use caudal_broker::limits::{CLOCK_FOLLOWED_MS, RETENTION_TICKS};
 use caudal_broker::node::{Call, Input, Reply};
 use caudal_broker::refusal::Refusal;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{GroupReply, GroupRequest, NewOffset};
 use caudal_proto::name::GroupName;
 

@@ -2,7 +2,7 @@
 
 use caudal_broker::limits::{JOURNAL_TINY_WRITE_BYTES, JOURNAL_WRITE_BYTES_MAX};
 use caudal_broker::log::Job;
-use caudal_broker::runtime::shard::SyncPriority;
+use caudal_broker::shard::SyncPriority;
 
 use super::*;
 use crate::disk_work::DiskWork;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 use caudal_broker::node::{Call, Identity, Input, Now, Reply, Ticket};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{self, Catalog, LEVEL, PartitionPlacement, Request};
 use caudal_harness::lying_fs::{Crash, LyingFs};
 

@@ -4,7 +4,7 @@ use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::node::Input;
 use caudal_broker::node::balancer::limits::USAGE_REPORT_MS;
 use caudal_broker::node::balancer::{Disk, Usage};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 
 use super::cluster::{Cluster, TOPIC};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker::node::Input;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 
 use super::cluster::{Cluster, SECOND};
 use crate::network::Letter;

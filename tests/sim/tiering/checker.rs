@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::{Epoch, Head, ReadLimit, Reader, Visibility};
 use caudal_broker::node::{Published, TierWork};
-use caudal_broker::runtime::shard::TierTask;
+use caudal_broker::shard::TierTask;
 use caudal_broker_tiered::{Name, Objects};
 use caudal_proto::batch::Header;
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::Head;
-use caudal_broker::runtime::shard::TierTask;
+use caudal_broker::shard::TierTask;
 use caudal_broker_tiered::{Name, Objects, Store};
 
 use super::bucket::Bucket;

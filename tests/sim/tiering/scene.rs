@@ -3,7 +3,7 @@
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::{Head, Reader};
 use caudal_broker::node::{Acks, Batch, Call, Input, Reply};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_harness::lying_fs::Crash;
 
 use super::tiers::{Job, Tiers};

@@ -8,6 +8,6 @@ mod uploads;
 
 use caudal_broker::ids::Offset;
 use caudal_broker::node::TierWork;
-use caudal_broker::runtime::uploads::Stage;
+use caudal_broker::shard::uploads::Stage;
 
 use super::scene::{EAGER, Scene, partition};

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use caudal_broker::ids::Offset;
 use caudal_broker::log::{ReadBatches, ReadError, ReadLimit, Reader, Visibility};
 use caudal_broker::node::{TierConditions, TierDone};
-use caudal_broker::runtime::shard::{ShardInput, TierTask};
-use caudal_broker::runtime::uploads::Stage;
+use caudal_broker::shard::uploads::Stage;
+use caudal_broker::shard::{ShardInput, TierTask};
 use caudal_broker_tiered::Objects;
 
 use super::bucket::Bucket;

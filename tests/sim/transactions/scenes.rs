@@ -9,7 +9,7 @@ mod timeouts;
 use caudal_broker::ids::{PartitionId, TopicId};
 use caudal_broker::node::{Call, Input};
 use caudal_broker::refusal::TransactionRefusal;
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{TransactionReply, TransactionRequest};
 use caudal_harness::lying_fs::Crash;
 use caudal_proto::peer::{self, TransactionKind};

@@ -9,7 +9,7 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::Right;
 use caudal_broker_node::Now;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use parking_lot::Mutex;
 use serde::Serialize;
 

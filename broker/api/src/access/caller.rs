@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::tls::{Proof, Tls};
+use caudal_broker_runtime::net::tls::{Proof, Tls};
 use caudal_broker_state::{Access, SubjectKind, User};
 use caudal_proto::authority::AuthorityHash;
 use tokio::time::timeout;

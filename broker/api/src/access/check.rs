@@ -3,7 +3,7 @@
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, ResourceType, Right};
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::{AUDIT_TOPIC, Access, User};
 
 use super::Security;

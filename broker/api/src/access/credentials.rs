@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::tls::{Mode, Proof, Stream};
+use caudal_broker_runtime::net::tls::{Mode, Proof, Stream};
 use caudal_proto::secret::Secret;
 use tonic::codegen::http::HeaderValue;
 

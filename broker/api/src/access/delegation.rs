@@ -2,7 +2,7 @@
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, ResourceType, UserId};
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 
 use super::caller::{Caller, Identity, ProvenBy};
 use crate::RequestContext;

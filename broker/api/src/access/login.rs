@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::tls::{Mode, Proof};
+use caudal_broker_runtime::net::tls::{Mode, Proof};
 use caudal_broker_state::{Credential, SubjectKind};
 use caudal_proto::scram::{Challenge, ClientFirst, ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;

@@ -37,11 +37,11 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 pub use caudal_broker_base::rights::{Operation, ResourceType, Right};
+pub use caudal_broker_config::{PushDestination, PushHost};
+use caudal_broker_config::{SubjectFormat, UserRules};
 use caudal_broker_runtime::clock::Clock;
-pub use caudal_broker_runtime::config::{PushDestination, PushHost};
-use caudal_broker_runtime::config::{SubjectFormat, UserRules};
 use caudal_broker_runtime::lifecycle::Phase;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_runtime::views::Views;
 pub use caudal_broker_state::{Access, EVERY, NewCredential, Quota, Rule, User};
 use tokio::sync::watch;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::Quota;
 use caudal_proto::scram::Mechanism;
 use caudal_proto::secret::Secret;

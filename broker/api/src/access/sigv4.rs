@@ -9,7 +9,7 @@ use std::time::Duration;
 use aws_lc_rs::hmac;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::{KeyKind, Quota};
 use caudal_proto::authority::Authority;
 use caudal_proto::secret::is_same;

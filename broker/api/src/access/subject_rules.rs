@@ -1,6 +1,6 @@
 //! Chooses between the users that `tls.user_rules` derives from the two spellings of a certificate's subject.
 
-use caudal_broker_runtime::config::{SubjectFormat, UserRules};
+use caudal_broker_config::{SubjectFormat, UserRules};
 use caudal_broker_state::Access;
 
 /// `tls.user_rules` and `tls.subject_format`.

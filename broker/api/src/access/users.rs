@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::{
     ACCESS_LEVEL, Access, AccessChange, AccessChanged, Credential, NewCredential, Quota, Reply, Request,
     SaltKey, SubjectKind, User, UserChange,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use arc_swap::ArcSwap;
-use caudal_broker_runtime::config::{Config, ConfigError, Webhook};
+use caudal_broker_config::{Config, ConfigError, Webhook};
 
 pub use self::delivery::{SignedDelivery, UnverifiedDelivery};
 use self::health::Activity;

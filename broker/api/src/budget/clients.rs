@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
 
+use caudal_broker_config::sizing::{Share, Sizing};
 use caudal_broker_runtime::meters::outstanding::Outstanding;
-use caudal_broker_runtime::sizing::{Share, Sizing};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::disk::readers::Readers;
 use caudal_proto::batch;
 
 use super::permits::Permits;
@@ -60,8 +60,8 @@ impl Inflating {
 mod tests {
     use std::time::Duration;
 
+    use caudal_broker_config::sizing::Sizing;
     use caudal_broker_runtime::clock::Clock;
-    use caudal_broker_runtime::sizing::Sizing;
     use tokio::sync::Semaphore;
     use tokio::task::JoinSet;
     use tokio::time::timeout;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 pub use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
-pub use caudal_broker_runtime::sizing::{Share, Sizing};
-pub use caudal_broker_runtime::stalls::Progress;
+pub use caudal_broker_config::sizing::{Share, Sizing};
+pub use caudal_broker_runtime::meters::stalls::Progress;
 use tokio::sync::OwnedSemaphorePermit;
 
 pub use self::clients::ReadPermit;

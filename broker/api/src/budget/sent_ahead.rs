@@ -72,8 +72,8 @@ fn has_room((own, last): (u64, u64), (all, max): (u64, u64), producers: u64) -> 
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_config::sizing::Sizing;
     use caudal_broker_runtime::meters::ShardMeter;
-    use caudal_broker_runtime::sizing::Sizing;
 
     use super::*;
     use crate::budget::clients::Clients;

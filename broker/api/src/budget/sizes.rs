@@ -3,7 +3,7 @@
 //! With enough memory, a client's budgets are the constants of `limits.rs`. With less, one client can fill only a part of the
 //! broker's.
 
-use caudal_broker_runtime::sizing::{Share, Sizing};
+use caudal_broker_config::sizing::{Share, Sizing};
 
 use crate::limits;
 

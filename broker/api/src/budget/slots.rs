@@ -383,7 +383,7 @@ impl Drop for RequestSlot {
 
 #[cfg(test)]
 mod tests {
-    use caudal_broker_runtime::sizing::Sizing;
+    use caudal_broker_config::sizing::Sizing;
 
     use super::*;
 

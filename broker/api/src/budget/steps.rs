@@ -71,7 +71,7 @@ mod tests {
     use std::time::Duration;
 
     use caudal_broker_runtime::clock::Clock;
-    use caudal_broker_runtime::readers::Readers;
+    use caudal_broker_runtime::disk::readers::Readers;
     use tokio::sync::oneshot;
 
     use super::*;

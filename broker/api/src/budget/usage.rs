@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_broker_base::usage::SharedBudget;
+use caudal_broker_config::sizing::{Share, Sizing};
 use caudal_broker_runtime::meters::Meters;
-use caudal_broker_runtime::sizing::{Share, Sizing};
 use caudal_broker_runtime::views::Views;
 
 use super::clients::{Clients, Memory};

@@ -2,7 +2,7 @@
 
 use caudal_broker_base::ids::NodeId;
 use caudal_broker_node::demotion::{DemotionCause, LinkFault};
-use caudal_broker_runtime::demotion::explain;
+use caudal_broker_runtime::health::demotion::explain;
 use caudal_proto::v1;
 
 use crate::RequestContext;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::OffsetRange;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::{methods, v1};
 use tokio::time::{sleep, timeout};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::{NodeId, ShardId};
-use caudal_broker_runtime::tls::Tls;
+use caudal_broker_runtime::net::tls::Tls;
 use caudal_broker_runtime::views::Views;
 use caudal_proto::{methods, v1};
 use futures_util::StreamExt;

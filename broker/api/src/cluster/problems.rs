@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use caudal_broker_runtime::problems::Problem;
-use caudal_broker_runtime::usage;
+use caudal_broker_runtime::views::problems::Problem;
+use caudal_broker_runtime::views::usage;
 use caudal_proto::{methods, v1};
 
 use super::balancer::waits;

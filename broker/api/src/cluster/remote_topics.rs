@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_inventory::{self as inventory, PlannedTakeover};
-use caudal_broker_runtime::remote_store::RemoteStore;
+use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_state::{Reply, Request};
 use caudal_proto::{methods, v1};
 use tokio::sync::Semaphore;

@@ -9,9 +9,9 @@ use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::balancer::Status;
 use caudal_broker_node::{Acks, ShardStats};
-use caudal_broker_runtime::handle::{Handle, Pending, Submission, Submissions};
-use caudal_broker_runtime::outcomes::Outcomes;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::mail::handle::{Handle, Pending, Submission, Submissions};
+use caudal_broker_runtime::mail::outcomes::Outcomes;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::{GroupReply, GroupRequest, TransactionRequest};
 
 use crate::access::check::Allowed;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::{Assignor, Subscription};
 
 use crate::RequestContext;

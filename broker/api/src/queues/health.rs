@@ -1,6 +1,6 @@
 //! Health warnings for the queues that stay blocked until an operator acts.
 
-use caudal_broker_runtime::problems::ProblemKind;
+use caudal_broker_runtime::views::problems::ProblemKind;
 use caudal_proto::v1;
 
 use super::findings::recreated;

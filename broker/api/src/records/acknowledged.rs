@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_broker_runtime::watcher::Watcher;
+use caudal_broker_runtime::views::watcher::Watcher;
 use tokio::time::timeout;
 
 use super::partition::PartitionHandle;

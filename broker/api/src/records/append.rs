@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Acks, Receipt};
-use caudal_broker_runtime::handle::Pending;
+use caudal_broker_runtime::mail::handle::Pending;
 use caudal_broker_state::Quota;
 use tokio::time::sleep;
 

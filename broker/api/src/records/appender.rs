@@ -13,7 +13,7 @@ use bytes::Bytes;
 use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Acks, FirstSequence, Receipt};
-use caudal_broker_runtime::outcomes::{Outcome, Outcomes};
+use caudal_broker_runtime::mail::outcomes::{Outcome, Outcomes};
 
 use super::append::Transaction;
 use super::batches;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Batch, BatchTransaction, Now};
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::{Quota, TopicConfig};
 use caudal_proto::batch::{self, Codec, Header, Unpacked};
 

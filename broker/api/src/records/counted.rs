@@ -4,7 +4,7 @@ use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::Receipt;
 use caudal_broker_runtime::meters::requests::{OK, OTHER};
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::Quota;
 use caudal_proto::batch::HEADER_BYTES;
 use caudal_proto::v1::Reason;

@@ -8,7 +8,7 @@
 use caudal_broker_base::ids::{NodeId, Offset};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Visibility;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 
 use super::poll::Item;
 use super::reading::Readable;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadLimit, Reader, Visibility};
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 

@@ -31,8 +31,8 @@ pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;
 pub use caudal_broker_log::Visibility;
 pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
-pub use caudal_broker_runtime::partition_view::Watch;
-pub use caudal_broker_runtime::watcher::Watcher;
+pub use caudal_broker_runtime::views::partition_view::Watch;
+pub use caudal_broker_runtime::views::watcher::Watcher;
 
 pub use self::append::Transaction;
 pub use self::appender::{Append, Appended, Appender};

@@ -5,7 +5,7 @@ use crate::topics::locate;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use std::sync::Arc;
 
 /// This broker's replica of a partition; cheap to clone. Reads and writes check the caller's permission each time.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_log::{ReadBatches, ReadLimit, Reader, Visibility};
-use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::disk::readers::Readers;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;

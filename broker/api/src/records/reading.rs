@@ -5,8 +5,8 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadError, Reader, Visibility};
-use caudal_broker_runtime::partition_view::{PartitionState, PartitionView};
 use caudal_broker_runtime::views::Views;
+use caudal_broker_runtime::views::partition_view::{PartitionState, PartitionView};
 
 use super::partition::PartitionHandle;
 use crate::RequestContext;

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Visibility};
-use caudal_broker_runtime::partition_view::Watch;
-use caudal_broker_runtime::readers::NotRead;
-use caudal_broker_runtime::watcher::Watcher;
+use caudal_broker_runtime::disk::readers::NotRead;
+use caudal_broker_runtime::views::partition_view::Watch;
+use caudal_broker_runtime::views::watcher::Watcher;
 
 use super::partition::PartitionHandle;
 use super::reading::{self, Failure, Readable};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Reader, TermEnd};
-use caudal_broker_runtime::cold::Lookup;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::remote::cold::Lookup;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::v1::list_offsets_item::At;
 use futures_util::future::join_all;
 

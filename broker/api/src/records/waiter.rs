@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use caudal_broker_runtime::alarm::Alarm;
+use caudal_broker_runtime::clock::alarm::Alarm;
 use caudal_broker_runtime::lifecycle::Stopping;
-use caudal_broker_runtime::watcher::Watcher;
+use caudal_broker_runtime::views::watcher::Watcher;
 
 use crate::RequestContext;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_broker_registry::validation::missing_subject;
-use caudal_broker_runtime::problems::ProblemKind;
+use caudal_broker_runtime::views::problems::ProblemKind;
 
 use super::Work;
 use crate::RequestContext;

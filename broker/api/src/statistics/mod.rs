@@ -8,7 +8,7 @@ pub(crate) mod sampler;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
-use caudal_broker_runtime::remote_health;
+use caudal_broker_runtime::health::remote_health;
 use caudal_broker_state::Member;
 use caudal_proto::methods;
 use caudal_proto::v1::{self, Measure};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::v1::trim_topic_request::Before;
 use caudal_proto::{methods, v1};
 use futures_util::future::join_all;

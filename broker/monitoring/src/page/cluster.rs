@@ -3,9 +3,9 @@
 use std::fmt;
 
 use caudal_broker_node::{Led, ShardStats};
-use caudal_broker_runtime::demotion::CAUSES;
-use caudal_broker_runtime::problems::ProblemKind;
-use caudal_broker_runtime::usage;
+use caudal_broker_runtime::health::demotion::CAUSES;
+use caudal_broker_runtime::views::problems::ProblemKind;
+use caudal_broker_runtime::views::usage;
 use caudal_proto::peer::Class;
 
 use super::{Sums, Writer, f, labelled};
@@ -75,7 +75,7 @@ fn replicas(stats: &[ShardStats], writer: &mut Writer<'_>) -> fmt::Result {
 
 fn peers(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {
     let queues = broker.transport.queues();
-    let by_class = |read: &dyn Fn(&caudal_broker_runtime::peers::QueueReading) -> usize| {
+    let by_class = |read: &dyn Fn(&caudal_broker_runtime::net::peers::QueueReading) -> usize| {
         let each = queues.iter().flat_map(|peer| {
             peer.classes.iter().map(|(class, reading)| (peer.node.to_string(), name(*class), read(reading)))
         });

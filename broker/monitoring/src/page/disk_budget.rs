@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use caudal_broker_runtime::disk_budget::{Class, DiskBudget};
+use caudal_broker_runtime::pacing::disk_budget::{Class, DiskBudget};
 
 use super::{Sums, Writer, f, labelled};
 

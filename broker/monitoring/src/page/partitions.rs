@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_node::{Lag, ShardStats};
 use caudal_broker_runtime::meters::traffic::TrafficReading;
-use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 
 use super::{Detail, Writer, f};
 use crate::families::Family;

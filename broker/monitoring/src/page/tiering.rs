@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_runtime::health::remote_health;
 use caudal_broker_runtime::meters::workers::UploadsMeter;
-use caudal_broker_runtime::remote_health;
 use caudal_proto::v1::RemoteStatistics;
 
 use super::{Writer, f};

@@ -9,7 +9,7 @@ use caudal_broker_node::demotion::{Assessment, LinkFault, Standing, Symptoms, is
 use parking_lot::Mutex;
 
 use super::Views;
-use crate::isolation::is_isolated;
+use crate::views::isolation::is_isolated;
 
 /// What the monitor shares with the shards and the listeners.
 pub struct Demotion {

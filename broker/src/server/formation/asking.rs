@@ -15,7 +15,7 @@ use crate::ids::{NodeId, ReplicaId};
 use crate::limits::{PEER_CONNECT_MS, SEEDS_ASKED_AGAIN_MS, SEEDS_TOLD_AGAIN};
 use crate::log::Home;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::peers::{Directory, QuestionConnection};
+use crate::runtime::net::peers::{Directory, QuestionConnection};
 
 /// Why a broker cannot join a cluster.
 #[derive(Debug, thiserror::Error)]

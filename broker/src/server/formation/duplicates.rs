@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Unformed;
 use crate::limits::{PEER_CONNECT_MS, SEEDS_ASKED_AGAIN_MS, TWIN_ASKED_TIMES};
-use crate::runtime::peers::{Directory, GreetError, QuestionConnection};
+use crate::runtime::net::peers::{Directory, GreetError, QuestionConnection};
 
 /// Asks the brokers at `addresses` whether they know another live process with this identity. A broker that does not answer
 /// soon is ignored.

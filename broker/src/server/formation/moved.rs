@@ -10,7 +10,7 @@ use super::SeedAnswer;
 use super::asking::ask_all;
 use crate::ids::NodeId;
 use crate::limits::MOVED_LOOKED_FOR_MS;
-use crate::runtime::peers::{Contact, Directory, Transport};
+use crate::runtime::net::peers::{Contact, Directory, Transport};
 
 /// As long as members cannot be reached at the addresses in the catalog, asks the seeds whether they are these members. Only
 /// addresses from the configuration are asked.

@@ -1,7 +1,7 @@
 //! Moves to a broker with slow syncs, while producers keep writing.
 
 use caudal_broker::node::{Acks, Call, Input};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::Request;
 
 use super::{Scene, partition};

@@ -6,7 +6,7 @@ use std::path::Path;
 use caudal_broker::ids::PartitionId;
 use caudal_broker::log::{Epoch, Fs, paths};
 use caudal_broker::node::{Acks, Call, Input, Reply};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{self, limits::TIERED_RECOVERY_GAP};
 use caudal_broker_tiered::{Name, Objects, Upload};
 use caudal_harness::lying_fs::{Crash, ROOT};

@@ -1,7 +1,7 @@
 //! Local retention, total retention, trims, and changes of the settings.
 
 use caudal_broker::node::{Acks, Call, Import, Input};
-use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::Request;
 
 use super::*;

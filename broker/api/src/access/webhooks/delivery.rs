@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::Quota;
 use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::PartitionError;

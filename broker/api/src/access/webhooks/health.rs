@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use caudal_broker_runtime::meters::requests::{OK, OUTCOMES, Outcomes};
-use caudal_broker_runtime::problems::ProblemKind;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
+use caudal_broker_runtime::views::problems::ProblemKind;
 use caudal_proto::v1::{PartitionError, Reason};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;

@@ -5,7 +5,7 @@ use std::path::Path;
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use caudal_broker_runtime::config::{ConfigError, read_text};
+use caudal_broker_config::{ConfigError, read_text};
 use caudal_proto::secret::is_same;
 
 use super::schemes::{Claim, Scheme};

@@ -1,9 +1,9 @@
 //! Tests of the appender, against a shard that the test plays.
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
-use caudal_broker_runtime::handle::{Handle, ShardCall};
-use caudal_broker_runtime::partition_view::PartitionView;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::mail::handle::{Handle, ShardCall};
+use caudal_broker_runtime::net::tls::Mode;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::batch::{Builder, Codec};
 
 use tokio::sync::mpsc;

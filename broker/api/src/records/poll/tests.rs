@@ -5,8 +5,8 @@ use std::task::{self, Context, Waker};
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId, Term, TopicId};
 use caudal_broker_node::Published;
-use caudal_broker_runtime::partition_view::PartitionView;
-use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::net::tls::Mode;
+use caudal_broker_runtime::views::partition_view::PartitionView;
 
 use super::*;
 use crate::access::Security;

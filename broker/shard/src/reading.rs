@@ -1,0 +1,146 @@
+//! Work on a log's files outside the shard's thread.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{CleanError, Entry, ProducerFrame, Reader, Rebuild, Stretch, Uncached};
+use caudal_broker_node::{Input, LogEvent};
+
+use caudal_proto::peer;
+
+use super::clean_fetches::{Store, read_range};
+use super::repairs::{Lending, RepairStep};
+use super::{CleanStep, ShardInput};
+use crate::limits::{CATCH_UP_BYTES, MOVE_READS_PER_SECOND, PEER_MESSAGE_BYTES_MAX};
+use crate::write_credit::WriteCredit;
+
+/// Work on the files of one log. [`LogRead::run`] does it, and the shard gets the result.
+pub struct LogRead {
+    pub partition: PartitionId,
+    /// The first entry; 0 if the work is not about entries.
+    pub from: Index,
+    /// The first entry after the range.
+    pub to: Index,
+    pub(super) reader: Reader,
+    pub(super) work: Work,
+    /// The rate limit of the partition's current move, in bytes per second. It applies only to reads that can wait.
+    pub move_rate: Option<u64>,
+    pub write_credit: Arc<WriteCredit>,
+}
+
+/// The kind of work.
+pub(super) enum Work {
+    /// Reads entries for followers that catch up, for this incarnation of the partition.
+    CatchUp { incarnation: u64, can_wait: bool },
+    /// Reads entries for a replica that has damaged ones.
+    Lend { to: ReplicaId, lending: Box<Lending> },
+    /// Begins to repair a damaged stretch.
+    Repair { number: u64, stretch: Stretch, producers: Option<Vec<ProducerFrame>> },
+    /// Continues a repair with entries of another replica.
+    GoOn { number: u64, rebuild: Box<Rebuild>, prev: Option<u32>, entries: Vec<Entry> },
+    /// Continues a repair without entries that no replica will ever have.
+    GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
+    /// Reads records of a compacted partition for a replica that lacks them.
+    ReadClean { to: ReplicaId, range: (Offset, Offset), clean_to: Offset, can_wait: bool },
+    /// Writes such records.
+    StoreClean { number: u64, store: Box<Store> },
+}
+
+impl LogRead {
+    /// Whether the followers that the entries are for can wait; `None` for other work.
+    pub fn catch_up_can_wait(&self) -> Option<bool> {
+        match self.work {
+            Work::CatchUp { can_wait, .. } | Work::ReadClean { can_wait, .. } => Some(can_wait),
+            Work::Lend { .. }
+            | Work::Repair { .. }
+            | Work::GoOn { .. }
+            | Work::StoreClean { .. }
+            | Work::GoOnWithout { .. } => None,
+        }
+    }
+
+    /// What a read for a follower lacks in the page cache. It may open files.
+    pub fn uncached(&self) -> Uncached {
+        match self.work {
+            Work::CatchUp { can_wait, .. } => {
+                self.reader.uncached_entries(self.from, catch_up_bytes(self.move_rate, can_wait))
+            }
+            Work::ReadClean { range, .. } => self.reader.uncached(range.0, PEER_MESSAGE_BYTES_MAX as usize),
+            _ => Uncached::default(),
+        }
+    }
+
+    /// Does the work. Returns as many entries as fit into a message, or none if the files cannot be read.
+    pub fn run(self) -> ShardInput {
+        let LogRead { partition, from, to, reader, work, move_rate, .. } = self;
+        match work {
+            Work::CatchUp { incarnation, can_wait } => {
+                let bytes = catch_up_bytes(move_rate, can_wait);
+                let (prev, entries) = attempt(|| reader.chained_entries(from, to, bytes)).unwrap_or_default();
+                ShardInput::Machine(Input::Log(
+                    partition,
+                    LogEvent::EntriesRead { incarnation, from, prev, entries },
+                ))
+            }
+            Work::Lend { to, lending } => {
+                let message = attempt(|| lending.run(partition, &reader));
+                ShardInput::Repair(RepairStep::Lent { partition, to, message })
+            }
+            Work::ReadClean { to, range, clean_to, .. } => {
+                let lacks = || peer::CleanRange {
+                    first: range.0.0,
+                    next: range.1.0,
+                    response: true,
+                    lacks: true,
+                    ..Default::default()
+                };
+                let range = attempt(|| read_range(&reader, range, clean_to).ok_or(())).unwrap_or_else(lacks);
+                ShardInput::Machine(Input::Log(partition, LogEvent::CleanRead { to, range }))
+            }
+            Work::StoreClean { number, store } => {
+                let result = attempt(|| Ok::<_, ()>(store.run())).unwrap_or(Err(CleanError::Cancelled));
+                ShardInput::Clean(partition, CleanStep::Stored { number, result })
+            }
+            Work::Repair { number, stretch, producers } => {
+                let progress = attempt(|| reader.repair(stretch, producers.as_deref()));
+                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+            }
+            Work::GoOn { number, rebuild, prev, entries } => {
+                let progress = attempt(|| rebuild.go_on(prev, &entries));
+                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+            }
+            Work::GoOnWithout { number, rebuild, lost } => {
+                let progress = attempt(|| rebuild.go_on_without(lost));
+                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+            }
+        }
+    }
+}
+
+fn catch_up_bytes(move_rate: Option<u64>, can_wait: bool) -> usize {
+    let share = move_rate.filter(|_| can_wait).map_or(u64::MAX, |rate| rate / MOVE_READS_PER_SECOND);
+    share.min(CATCH_UP_BYTES as u64) as usize
+}
+
+/// The result, if there is one. A panic counts as no result: the state machine waits for an answer, and a follower would
+/// otherwise wait for its entries as long as its leader leads.
+fn attempt<T, E>(work: impl FnOnce() -> Result<T, E>) -> Option<T> {
+    let Ok(result) = catch_unwind(AssertUnwindSafe(work)) else {
+        tracing::error!("a file operation on a log panicked and is treated as failed");
+        return None;
+    };
+    result.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_is_answered_like_a_failure() {
+        assert_eq!(attempt(|| Ok::<_, ()>(1)), Some(1));
+        assert_eq!(attempt(|| Err::<(), _>("no such file")), None);
+        assert_eq!(attempt(|| -> Result<(), ()> { panic!("on purpose") }), None);
+    }
+}

@@ -1,0 +1,190 @@
+//! Asks the other replicas, one at a time, for the entries that a repair needs.
+
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
+use caudal_broker_base::mark;
+use caudal_broker_log::{Entry, Rebuild};
+use caudal_broker_node::{LogEvent, Now, RepairPeers};
+use caudal_proto::peer::{self, Lack};
+
+use super::lending::entry_from_peer;
+use super::verdict::{Responses, Verdict, verdict};
+use super::{Repair, Waits};
+use crate::Shard;
+use crate::limits::{
+    REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS, REPAIR_SILENCE_TICKS, SECOND_TICKS,
+};
+use crate::reading::Work;
+
+pub(super) struct Fetch {
+    /// `None` after the repair has failed: the responses then only show whether the others can do without this replica.
+    rebuild: Option<Box<Rebuild>>,
+    /// The missing entries, both ends included.
+    run: (Index, Index),
+    request: u64,
+    /// The replicas that were asked in this pass; the last one may still respond.
+    asked: Vec<ReplicaId>,
+    /// Those of the replicas that cannot send the first entry.
+    responses: Responses,
+    began: u64,
+    /// The tick at which the next replica is asked.
+    pub(super) due: u64,
+}
+
+impl Shard {
+    /// A fetch that is due now.
+    pub(super) fn new_fetch(
+        &mut self,
+        now: Now,
+        rebuild: Option<Box<Rebuild>>,
+        run: (Index, Index),
+    ) -> Fetch {
+        // A response to an earlier process must not match.
+        let request = (now.wall_ms.cast_unsigned() << 20 ^ self.repairs.next_number()).max(1);
+        let responses = Responses::new();
+        Fetch { rebuild, run, request, asked: Vec::new(), responses, began: self.ticks, due: self.ticks }
+    }
+
+    fn take_fetch(&mut self, partition: PartitionId) -> Option<(Repair, Fetch)> {
+        match self.repairs.running.remove(&partition)? {
+            (repair, Waits::Entries(fetch)) => Some((repair, fetch)),
+            other => {
+                self.repairs.running.insert(partition, other);
+                None
+            }
+        }
+    }
+
+    /// Asks the next replica, or decides what follows if there is none.
+    pub(super) fn ask_next(&mut self, now: Now, partition: PartitionId) {
+        let Some((repair, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else { return };
+        let peers = self.node.repair_peers(partition);
+        let mut in_turn = peers.up.iter().copied().cycle().skip(repair.attempt).take(peers.up.len());
+        let next =
+            in_turn.find(|replica| !fetch.asked.contains(replica) && !fetch.responses.contains_key(replica));
+        let Some(to) = next else { return self.end_pass(now, partition, &peers) };
+        fetch.asked.push(to);
+        fetch.due = self.ticks + REPAIR_ANSWER_TICKS;
+        // After its damaged entries, an earlier replica is preferred again: the later ones may have another history.
+        let (first, mut last) = fetch.run;
+        for response in fetch.responses.values().filter(|response| response.lack() == Lack::Damaged) {
+            last = Index(response.damaged_to).clamp(first, last);
+        }
+        let wanted = Some(peer::Entries { first: first.0, last: last.0, request: fetch.request });
+        let message = Box::new(peer::Message { wanted, ..peer::Message::default() });
+        self.log_event(now, partition, LogEvent::RepairMessage { to, message });
+    }
+
+    /// Handles a response, even a late one.
+    pub(super) fn fetched(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let Some((repair, waits)) = self.repairs.running.get_mut(&partition) else { return };
+        let Waits::Entries(fetch) = waits else { return };
+        // Release 0.6.0 gives no reason, and responds only while it takes part in Raft.
+        let of_old_release =
+            peer::RepairResponse { request: fetch.request, intact: true, ..Default::default() };
+        let mut response = message.repair.map_or(of_old_release, |response| *response);
+        let first = message.lent.first().map_or(message.lacks, |entry| entry.index);
+        if response.request != fetch.request || Index(first) != fetch.run.0 {
+            return;
+        }
+        let mut entries: Vec<Entry> = message.lent.into_iter().map_while(entry_from_peer).collect();
+        if message.lacks == 0 && entries.is_empty() {
+            // The batch was corrupted on its way.
+            return;
+        }
+        // Only the chain value proves that an entry is the right one, but most entries of another history fail this check.
+        if entries.first().is_some_and(|entry| entry.term < open.log.term_of(entry.index)) {
+            mark!("repair: a replica has an older history");
+            response.set_lack(Lack::NotReached);
+        }
+        let is_possible =
+            |entry: &&Entry| (open.log.term_of(entry.index)..=open.log.last().1).contains(&entry.term);
+        entries.truncate(entries.iter().take_while(is_possible).count());
+        if let Some(rebuild) = fetch.rebuild.take_if(|_| !entries.is_empty()) {
+            *waits = Waits::Work;
+            let work = Work::GoOn { number: repair.number, rebuild, prev: message.prev, entries };
+            return self.work_on(partition, work);
+        }
+        let from = ReplicaId(message.from);
+        fetch.responses.insert(from, response);
+        if fetch.asked.last() == Some(&from) {
+            self.ask_next(now, partition);
+        }
+    }
+
+    /// Every replica that is up has responded without the first entry, or has not responded in time.
+    fn end_pass(&mut self, now: Now, partition: PartitionId, peers: &RepairPeers) {
+        let Some((repair, mut fetch)) = self.take_fetch(partition) else { return };
+        let Some(open) = self.logs.get(&partition) else { return };
+        if repair.stretch.last_index() < open.log.start().first_index {
+            // This replica has deleted the segment too.
+            return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+        }
+        if partition.topic.holds_state() && !open.meta.is_alone() {
+            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.replace_with_snapshot(now, partition, &repair.stretch);
+        }
+        let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
+        // The earliest start keeps the most entries here.
+        let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
+        let usable = starts.filter(|start| start.index >= fetch.run.0.0 && open.can_adopt(start));
+        let start = usable.min_by_key(|start| start.index).cloned();
+
+        let is_quarantined = open.log.is_quarantined();
+        let leaves_raft = start.is_some() || verdict == Verdict::Replace;
+        if leaves_raft && !is_quarantined && open.meta.can_be_quarantined(partition) {
+            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.begin_quarantine(now, partition);
+        }
+        if let Some(start) = start.filter(|_| is_quarantined) {
+            return self.adopt_start(partition, repair, fetch.rebuild.as_deref(), start);
+        }
+        if let Verdict::LostTo(last) = verdict
+            && let Some(rebuild) = fetch.rebuild.take()
+        {
+            let lost = open.log.with_terms((fetch.run.0, last));
+            self.work_on(partition, Work::GoOnWithout { number: repair.number, rebuild, lost });
+            self.repairs.running.insert(partition, (repair, Waits::Work));
+            return;
+        }
+        if open.meta.is_alone() {
+            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.give_up(partition, &repair.stretch);
+        }
+        if is_quarantined {
+            self.request_replacement(now, partition, verdict == Verdict::Replace);
+        }
+        if verdict != Verdict::Replace && !(is_quarantined && fetch.responses.is_empty()) {
+            self.tell_unavailable(partition, &repair.stretch);
+        }
+        self.wait_for_peers(now, partition, (repair, fetch), peers);
+    }
+
+    /// Schedules the next pass. A new repair would first have to read the whole segment again.
+    fn wait_for_peers(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        (repair, mut fetch): (Repair, Fetch),
+        peers: &RepairPeers,
+    ) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let is_any_silent = peers.up.iter().any(|replica| !fetch.responses.contains_key(replica));
+        let is_quarantined = open.log.is_quarantined();
+        if is_any_silent && self.ticks < fetch.began + REPAIR_SILENCE_TICKS {
+            fetch.asked.clear();
+        } else if is_quarantined && fetch.rebuild.is_some() {
+            // A replica that has the same damage scans its segment for each request.
+            let is_costly = fetch.responses.values().any(|response| response.lack() == Lack::Damaged);
+            fetch = self.new_fetch(now, fetch.rebuild, fetch.run);
+            fetch.due += if is_costly { REPAIR_RETRY_TICKS } else { SECOND_TICKS };
+        } else {
+            // Other stretches get their turn. A broker that returns ends the longer pause.
+            let pause =
+                if peers.is_any_down && !is_quarantined { REPAIR_AGAIN_TICKS } else { REPAIR_RETRY_TICKS };
+            open.log.put_off(&repair.stretch, self.ticks + pause);
+            return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+        }
+        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
+    }
+}

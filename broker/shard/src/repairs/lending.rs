@@ -1,0 +1,171 @@
+//! Responds to another replica's request for entries that are damaged there.
+
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Entry, Kind, Loan, Reader, Stretch};
+use caudal_broker_node::consensus::voters_to_peer;
+use caudal_broker_node::{LogEvent, Now, producer_to_peer};
+use caudal_proto::batch::Header;
+use caudal_proto::peer::{self, Lack};
+
+use crate::limits::PEER_MESSAGE_BYTES_MAX;
+use crate::reading::Work;
+use crate::{OpenLog, Shard};
+
+/// A response that still needs the disk.
+pub(crate) struct Lending {
+    first: Index,
+    response: peer::RepairResponse,
+    content: Content,
+}
+
+enum Content {
+    Entries {
+        stretch: Stretch,
+        last: Index,
+    },
+    /// The log's start, without its producers.
+    Start {
+        start: peer::Snapshot,
+        generation: u64,
+    },
+    None(Lack),
+}
+
+impl Shard {
+    /// Sends no response if the answer is not certain yet. The request is then repeated.
+    pub(super) fn lend(&mut self, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let probe = self.node.probe(partition);
+        let first = Index(wanted.first);
+        let mut last = Index(wanted.last).min(open.log.written());
+        if wanted.request == 0 {
+            // Release 0.6.0 declares its records lost if it receives an entry that is truncated later.
+            last = last.min(probe.map_or(open.meta.known_commit(), |probe| probe.commit));
+        }
+        let content = if wanted.first < open.meta.first_index {
+            Content::Start { start: stored_start(open), generation: open.meta.generation }
+        } else if first > open.log.last().0 {
+            Content::None(Lack::NotReached)
+        } else if let Some(stretch) = open.log.stretch_with(first).filter(|_| first <= last) {
+            Content::Entries { stretch, last }
+        } else {
+            return;
+        };
+        let certain_end = !open.meta.doubtful_tail && (probe.is_some() || open.log.is_quarantined());
+        let is_damaged = open.log.is_damaged() || open.log.has_damaged_clean_files();
+        let response = peer::RepairResponse {
+            request: wanted.request,
+            intact: certain_end && !is_damaged,
+            certain_end,
+            voters: open.meta.voters.as_ref().map(voters_to_peer),
+            voters_index: open.meta.applied,
+            ..peer::RepairResponse::default()
+        };
+        // The scan of a damaged segment can take longer than the requester waits before it asks again.
+        if self.repairs.lending.insert((partition, to)) {
+            self.work_on(
+                partition,
+                Work::Lend { to, lending: Box::new(Lending { first, response, content }) },
+            );
+        }
+    }
+
+    pub(super) fn lent(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        to: ReplicaId,
+        message: Option<Box<peer::Message>>,
+    ) {
+        self.repairs.lending.remove(&(partition, to));
+        if let Some(message) = message {
+            self.log_event(now, partition, LogEvent::RepairMessage { to, message });
+        }
+    }
+}
+
+impl Lending {
+    pub(crate) fn run(self, partition: PartitionId, reader: &Reader) -> std::io::Result<Box<peer::Message>> {
+        let Lending { first, mut response, content } = self;
+        let mut message = peer::Message { lacks: first.0, ..peer::Message::default() };
+        match content {
+            Content::None(lack) => response.set_lack(lack),
+            Content::Start { start, generation } => {
+                response.set_lack(Lack::Deleted);
+                if let Some(producers) = reader.producers_at_start(partition, generation) {
+                    let producers = producers.iter().map(producer_to_peer).collect();
+                    response.start = Some(peer::Snapshot { producers, ..start });
+                }
+            }
+            Content::Entries { stretch, last } => {
+                match reader.lend(&stretch, (first, last), PEER_MESSAGE_BYTES_MAX as usize)? {
+                    Loan::Entries { prev, entries } => {
+                        message.lacks = 0;
+                        message.prev = Some(prev);
+                        message.lent = entries.iter().map(entry_to_peer).collect();
+                    }
+                    Loan::DamagedTo(index) => {
+                        response.set_lack(Lack::Damaged);
+                        response.damaged_to = index.0;
+                        response.intact = false;
+                    }
+                }
+            }
+        }
+        message.repair = Some(Box::new(response));
+        Ok(Box::new(message))
+    }
+}
+
+/// The state from which this replica would read its log after a restart. No damage in the log can have changed it.
+fn stored_start(open: &OpenLog) -> peer::Snapshot {
+    let stored = open.meta.start();
+    // The receiver does not apply the entries up to `voters_index`, so it needs their effects, even if they are not stored yet.
+    let current = open.log.start();
+    peer::Snapshot {
+        index: stored.first_index.prev().0,
+        term: stored.prev_term.0,
+        chain: stored.chain,
+        append_time: stored.append_time,
+        next_offset: stored.next_offset.0,
+        log_start: current.log_start.0,
+        head: current.head.map(|head| head.encode()).unwrap_or_default(),
+        voters: open.meta.voters.as_ref().map(voters_to_peer),
+        voters_index: open.meta.applied,
+        state_term: open.log.term_of(Index(open.meta.applied)).0,
+        ..peer::Snapshot::default()
+    }
+}
+
+fn entry_to_peer(entry: &Entry) -> peer::LentEntry {
+    peer::LentEntry {
+        index: entry.index.0,
+        term: entry.term.0,
+        kind: entry.kind as u32,
+        base_offset: entry.base_offset.0,
+        count: entry.count,
+        max_timestamp: entry.max_timestamp,
+        append_time: entry.append_time,
+        payload: entry.payload.clone(),
+    }
+}
+
+/// The entry; `None` if a batch has been changed, or the kind is not known.
+pub(super) fn entry_from_peer(lent: peer::LentEntry) -> Option<Entry> {
+    let kind = Kind::from_byte(u8::try_from(lent.kind).ok()?)?;
+    let whole = || Header::parse(&lent.payload).is_ok_and(|header| header.matches(&lent.payload).is_ok());
+    let fits = match kind {
+        Kind::Batch => lent.count > 0 && whole(),
+        _ => lent.count == 0,
+    };
+    fits.then(|| Entry {
+        index: Index(lent.index),
+        term: Term(lent.term),
+        kind,
+        base_offset: Offset(lent.base_offset),
+        count: lent.count,
+        max_timestamp: lent.max_timestamp,
+        append_time: lent.append_time,
+        payload: lent.payload.clone(),
+    })
+}

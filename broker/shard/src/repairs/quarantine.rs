@@ -1,0 +1,76 @@
+//! Takes a damaged replica out of its Raft group, and lets it return after the repair (ADR 73).
+
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::mark;
+use caudal_broker_log::{Job, MetaField, PartitionMeta, Recovered};
+use caudal_broker_node::{LogEvent, Now};
+
+use crate::{Owner, Shard};
+
+impl Shard {
+    /// Called for every log that has been opened, before its replica starts.
+    pub(crate) fn quarantine_if_damaged(
+        &mut self,
+        partition: PartitionId,
+        meta: &mut PartitionMeta,
+        recovered: &mut Recovered,
+    ) {
+        recovered.log.note_holes(&recovered.holes);
+        let known = self.repairs.reopening.remove(&partition);
+        let is_mark_exact = known.is_some();
+        if meta.can_be_quarantined(partition) {
+            recovered.log.quarantine(&known.unwrap_or_default());
+        }
+        if !recovered.log.is_quarantined() {
+            return;
+        }
+        mark!("quarantine: a log is opened with damage");
+        let topic = self.logs.topic(&partition).name;
+        tracing::warn!(%partition, %topic, "the replica is damaged, and cannot vote or lead until it has been repaired");
+        // A round raises the durable mark to the end of the log, so that the next opening can trust an index file.
+        self.touched.insert(partition);
+        if recovered.may_be_cut_short && !is_mark_exact && !meta.doubtful_tail {
+            mark!("quarantine: the tail is doubtful");
+            tracing::warn!(%partition, %topic, "the damage may include the end of the log: the replica will not vote until it has heard from a leader, or from all other replicas");
+            // The jobs that change its files run after this change is durable.
+            meta.doubtful_tail = true;
+            self.change(partition, MetaField::DoubtfulTail(true));
+        }
+    }
+
+    /// Quarantines a running replica whose damage cannot be repaired while Raft changes its log.
+    pub(crate) fn begin_quarantine(&mut self, now: Now, partition: PartitionId) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        mark!("quarantine: a running replica leaves Raft");
+        self.repairs.reopening.insert(partition, open.log.damaged_indexes());
+        self.reopen_after_round(now, partition);
+    }
+
+    /// Opens a log again once its meta changes are durable, because the replica then relies on its stored term and vote.
+    pub(super) fn reopen_after_round(&mut self, now: Now, partition: PartitionId) {
+        self.repairs.reopening.entry(partition).or_default();
+        // With an exact durable mark, the opening cannot take a damaged entry for a torn write.
+        if let Some(open) =
+            self.logs.get(&partition).filter(|open| open.log.synced().0 > open.meta.durable_index)
+        {
+            let index = open.log.synced();
+            self.change(partition, MetaField::Durable { index, term: open.log.term_of(index) });
+        }
+        // A log is not opened while it has a job, and jobs follow their round.
+        self.job(Owner::Nobody, Job::Remove { partition, files: Vec::new(), lasting: false });
+        self.log_event(now, partition, LogEvent::Reopen);
+    }
+
+    pub(super) fn request_replacement(&mut self, now: Now, partition: PartitionId, is_requested: bool) {
+        if is_requested {
+            mark!("quarantine: an irreparable replica is replaced");
+            let topic = self.logs.topic(&partition).name;
+            if self.repairs.irreparable.insert(partition) {
+                tracing::warn!(%partition, %topic, "the damaged replica cannot be repaired, and is replaced with a copy of the intact ones");
+            }
+        } else {
+            self.repairs.irreparable.remove(&partition);
+        }
+        self.log_event(now, partition, LogEvent::Irreparable(is_requested));
+    }
+}

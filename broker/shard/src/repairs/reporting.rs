@@ -1,0 +1,142 @@
+//! Tells operators about damage: in the health report, and in the broker's log.
+
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_log::{OffsetRange, Stretch};
+
+use crate::{OpenLog, Shard, ShardEffect};
+
+/// How many ranges of offsets a message lists.
+const RANGES_TOLD: usize = 3;
+
+const ADVICE: &str =
+    "start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\"";
+
+impl Shard {
+    /// Reports the damage of a log, if it has changed.
+    pub(crate) fn tell_damage(&mut self, partition: PartitionId) {
+        if self.repairs.reopening.contains_key(&partition) {
+            return;
+        }
+        let text = self.logs.get(&partition).and_then(|open| self.describe_damage(partition, open));
+        if self.repairs.reported.get(&partition) == text.as_ref() {
+            return;
+        }
+        if let Some(text) = &text {
+            self.repairs.reported.insert(partition, text.clone());
+        } else {
+            self.repairs.reported.remove(&partition);
+            self.repairs.losses.remove(&partition);
+        }
+        self.effects.push_back(ShardEffect::Damage { partition, text });
+    }
+
+    fn describe_damage(&self, partition: PartitionId, open: &OpenLog) -> Option<String> {
+        let log = &open.log;
+        if !log.is_damaged() && !log.has_damaged_clean_files() {
+            return self.describe_past_damage(partition, open);
+        }
+        let reader = log.reader();
+        let (damaged, mut unavailable) = reader.damaged_and_lost();
+        let damaged = offsets(&damaged);
+        if unavailable.is_empty() {
+            unavailable = log.unavailable();
+        }
+        Some(if self.repairs.irreparable.contains(&partition) {
+            format!(
+                "{damaged} on this disk are damaged: the replica is being replaced with a copy of the intact ones"
+            )
+        } else if log.is_quarantined() && log.unavailable().is_empty() {
+            format!(
+                "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
+            )
+        } else if log.is_quarantined() {
+            format!(
+                "{damaged} on this disk are damaged, and no reachable replica has a copy: the replica cannot vote or lead without them; {ADVICE}"
+            )
+        } else if let Some(range) = unavailable.first() {
+            let effect = if reader.lost_at(range.first).is_some() {
+                "reads of them are rejected"
+            } else {
+                "consumers wait for them"
+            };
+            format!(
+                "{} are damaged, and no reachable replica has a copy: {effect}; the repair is retried when another broker \
+                 returns, and every ten minutes",
+                offsets(&unavailable)
+            )
+        } else {
+            format!(
+                "{damaged} on this disk are damaged: fetching them from other replicas while consumers wait"
+            )
+        })
+    }
+
+    /// What remains to be said about a log that has been repaired.
+    fn describe_past_damage(&self, partition: PartitionId, open: &OpenLog) -> Option<String> {
+        if open.meta.doubtful_tail {
+            return Some(format!(
+                "the replica was damaged, and may have lost the end of its log: it cannot vote until it has heard from a leader, \
+                 or from all other replicas; {ADVICE}"
+            ));
+        }
+        let mut lost = self.repairs.losses.get(&partition)?.clone();
+        lost.retain(|range| range.last >= open.log.start().log_start);
+        (!lost.is_empty()).then(|| {
+            format!(
+                "{} were damaged on every replica that had them, and are lost: reads of them are rejected; check the disks, and \
+                 restart this broker to clear the report",
+                offsets(&lost)
+            )
+        })
+    }
+
+    /// No responding replica has the damaged entries of a stretch, but another one may.
+    pub(super) fn tell_unavailable(&mut self, partition: PartitionId, stretch: &Stretch) {
+        let Some(open) = self.logs.get(&partition).filter(|open| open.log.note_unavailable(stretch)) else {
+            return;
+        };
+        let place = format!("{}:{}", open.topic, partition.partition);
+        let damaged = offsets(&open.log.unavailable());
+        tracing::error!(partition = %place, "{damaged} are damaged, and no reachable replica has a copy: the repair waits for the other replicas");
+        // Uploaded records can be read from the remote store meanwhile.
+        self.effects.push_back(ShardEffect::Mended { partition });
+    }
+
+    pub(super) fn tell_lost(&mut self, partition: PartitionId, lost: &[OffsetRange]) {
+        let Some(open) = self.logs.get(&partition).filter(|_| !lost.is_empty()) else { return };
+        let place = format!("{}:{}", open.topic, partition.partition);
+        for OffsetRange { first, last } in lost {
+            tracing::error!(partition = %place, %first, %last, "stored records are damaged, and no reachable replica has a copy: reads of them are rejected");
+        }
+        self.effects.push_back(ShardEffect::Mended { partition });
+    }
+
+    /// `lost` are the records that loss entries have replaced.
+    pub(super) fn tell_installed(&mut self, partition: PartitionId, stretch: &Stretch, lost: &[OffsetRange]) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let place = format!("{}:{}", open.topic, partition.partition);
+        let (first, next) = stretch.offsets();
+        let segment = stretch.sequence();
+        if lost.is_empty() {
+            return tracing::info!(partition = %place, segment, %first, %next, "repaired a damaged segment");
+        }
+        tracing::warn!(partition = %place, segment, %first, %next, "rebuilt a damaged segment without the records that no replica has");
+        // A sole voter gets here by an operator's command, and the cleaner reports the losses of a compacted topic.
+        if open.meta.can_be_quarantined(partition) && !open.config.compacts {
+            let uploaded_to = open.log.start().head.unwrap_or_default().link.end;
+            let losses = self.repairs.losses.entry(partition).or_default();
+            losses.extend(lost.iter().filter(|range| range.last >= uploaded_to));
+        }
+        self.tell_lost(partition, lost);
+    }
+}
+
+fn offsets(ranges: &[OffsetRange]) -> String {
+    let told: Vec<String> =
+        ranges.iter().take(RANGES_TOLD).map(|range| format!("{} to {}", range.first, range.last)).collect();
+    match (told.is_empty(), ranges.len().saturating_sub(RANGES_TOLD)) {
+        (true, _) => "log entries".to_owned(),
+        (false, 0) => format!("offsets {}", told.join(", ")),
+        (false, more) => format!("offsets {} and {more} more ranges", told.join(", ")),
+    }
+}
