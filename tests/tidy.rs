@@ -19,6 +19,8 @@ mod fixture;
 mod html;
 #[path = "tidy/modules.rs"]
 mod modules;
+#[path = "tidy/runtime_layers.rs"]
+mod runtime_layers;
 #[path = "tidy/source.rs"]
 mod source;
 
@@ -42,6 +44,11 @@ fn one_module_calls_other_brokers() {
 #[test]
 fn crates_depend_only_as_the_picture_says() {
     none(&crates::breaches(source::tree()));
+}
+
+#[test]
+fn the_modules_of_the_runtime_have_no_cycle() {
+    none(&runtime_layers::breaches(source::tree()));
 }
 
 #[test]

@@ -75,6 +75,9 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
             ) || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
+        "tests/sim" if other.starts_with("caudal-broker") => {
+            other_layer.is_some() && other_layer < layer(Some("runtime"))
+        }
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
         "broker/listeners/kinesis" | "broker/listeners/schemas" if other == "caudal-broker-transport" => true,
         "broker/listeners/http" if matches!(other, "caudal-broker-console" | "caudal-broker-monitoring") => {
@@ -155,6 +158,7 @@ fn the_rules_can_be_broken() {
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);
     assert_eq!(broken("lake/table/Cargo.toml", "[dev-dependencies]\ncaudal-broker.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-lake-table = { path = \"x\" }"), 1);
+    assert_eq!(broken("tests/sim/Cargo.toml", "[dev-dependencies]\ncaudal-broker-runtime = \"1\""), 1);
     assert_eq!(broken("spare/Cargo.toml", "[package]"), 1);
     assert_eq!(broken("cli/src/topic.rs", "use caudal_broker::ids::NodeId;"), 1);
     assert_eq!(broken("cli/src/serve.rs", "use caudal_broker::server;"), 0);
