@@ -5,17 +5,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use caudal_broker::consensus::voters_to_peer;
-use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId};
-use caudal_broker::log::journal::{self, JournalConfig, JournalStats};
-use caudal_broker::log::{
-    Disk, Fatal, Fs, Job, Log, LogConfig, MemoryFolder, MetaLog, Reader, Removals, Voters, WrittenEnds,
-};
+use caudal_broker::ids::{NodeId, PartitionId, ReplicaId, ShardId};
+use caudal_broker::log::journal::{JournalConfig, JournalStats};
+use caudal_broker::log::{Disk, Fatal, Fs, Job, MemoryFolder, Reader, Removals, Voters, WrittenEnds};
 use caudal_broker::node::{
     Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMessage,
     Ticket, shard_of,
 };
 use caudal_broker::shard::cleaner::{CleanTask, KeyMapConfig};
-use caudal_broker::shard::control_rebuild::{Alone, Logs, why_lost};
+use caudal_broker::shard::control_rebuild::Logs;
+use caudal_broker::shard::start::{Control, Start, listed_logs, newest_dates};
 use caudal_broker::shard::{Adoption, LogRead, Shard, ShardEffect, ShardInput, ShardOptions, TierTask};
 use caudal_broker::state::{Catalog, TopicDefaults};
 use caudal_proto::peer;
@@ -33,9 +32,6 @@ const REMOVAL_STEP_BYTES: u64 = 20_000;
 
 /// When the meta log is rewritten. Less than in production, because reading its files is most of the cost of a start.
 pub(crate) const META_BYTES: u64 = 256 * 1024;
-
-/// Until a topic's own is known.
-const CONFIG: LogConfig = LogConfig { segment_bytes: 128 * 1024 * 1024, segment_ms: i64::MAX };
 
 /// The settings that differ between simulations.
 #[derive(Clone, Copy)]
@@ -142,29 +138,6 @@ impl<E: std::fmt::Display> From<E> for NoStart {
     }
 }
 
-/// The meta log; where records of it are lost, a new one.
-fn open_meta(fs: &Arc<dyn Fs>, replaced: bool, rewrite_bytes: u64) -> Result<MetaLog, NoStart> {
-    match MetaLog::open_with(Arc::clone(fs), &root(), rewrite_bytes) {
-        Err(error) if error.is_lost() => {}
-        opened => return Ok(opened?),
-    }
-    let alone = MetaLog::was_alone(&**fs, &root());
-    if !alone && !replaced {
-        return Err(NoStart::ControlLost);
-    }
-    Ok(MetaLog::begin_anew(Arc::clone(fs), &root(), alone)?)
-}
-
-/// The logs of each shard.
-fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog, shards: u32) -> Vec<Logs> {
-    let mut recovered: Vec<BTreeMap<_, _>> = (0..shards).map(|_| BTreeMap::new()).collect();
-    for (id, partition) in meta.partitions().iter().filter(|(_, partition)| !partition.removed) {
-        let log = Log::open(Arc::clone(fs), &root(), *id, partition, CONFIG);
-        recovered[shard_of(*id, shards).0 as usize].insert(*id, (partition.clone(), log));
-    }
-    recovered
-}
-
 fn options(shard: usize, identity: &Identity, profile: Profile, start_id: u64) -> Options {
     let Profile { seed, rests, shards, snapshot_entries, follower_fetching, .. } = profile;
     Options {
@@ -197,31 +170,29 @@ impl Broker {
     ) -> Result<Broker, NoStart> {
         fs.create_dir_all(&root())?;
         fs.sync_dir(Path::new("/"))?;
-        let replayed = journal::replay(&fs, &root())?;
-        let mut meta = open_meta(&fs, replaced, profile.meta_bytes)?;
-        replayed.finish(&mut meta)?;
-        let mut recovered = open_logs(&fs, &meta, profile.shards);
-        let mut rebuilt = false;
-        if MetaLog::was_alone(&*fs, &root()) {
-            let alone = Alone { fs: &fs, root: &root(), identity, logs: &recovered, now_ms };
-            if let Some((_, catalog)) = alone.what_is_left() {
-                rebuilt = true;
-                meta = alone.rebuild(catalog, meta)?;
-                let record = meta.partitions()[&PartitionId::CONTROL].clone();
-                let log = Log::open(Arc::clone(&fs), &root(), PartitionId::CONTROL, &record, CONFIG);
-                recovered[0].insert(PartitionId::CONTROL, (record, log));
-            }
-        } else if why_lost(&*fs, &root(), identity.control, &recovered).is_some() {
-            meta.note_lost_end(PartitionId::CONTROL)?;
+        let start = Start { fs: Arc::clone(&fs), root: root() };
+        // Every simulated broker knows the addresses of all others.
+        let has_peers = true;
+        let found = start.open_meta(profile.meta_bytes, has_peers)?;
+        if found.needs_new_control() && !replaced {
             return Err(NoStart::ControlLost);
         }
+        let meta = found.finish()?;
+        let mut recovered: Vec<Logs> = (0..profile.shards).map(|_| Logs::new()).collect();
+        for (partition, record) in listed_logs(&meta) {
+            start.open_log(*partition, record).add_to(&mut recovered);
+        }
+        let (mut meta, control) = start.check_control(meta, &mut recovered, identity, has_peers, now_ms)?;
+        if control == Control::Lost {
+            return Err(NoStart::ControlLost);
+        }
+        let rebuilt = control == Control::Rebuilt;
         let memory = MemoryFolder { fs: memory, path: root() };
         let ends = WrittenEnds::start(&memory, &mut meta, &mut recovered, new_id)?;
         let deleted = meta.deleted();
         let mut disk = Disk::new(Arc::clone(&fs), root(), meta);
         disk.sweep().and_then(|()| disk.settle())?;
-        let logs = recovered.iter().flat_map(BTreeMap::values).filter_map(|(_, log)| log.as_ref().ok());
-        let newest_dates = logs.filter(|log| log.last_index > Index(0)).map(|log| log.append_time).collect();
+        let newest_dates = newest_dates(&recovered);
         let shards =
             recovered.into_iter().zip(ends).enumerate().map(|(number, (recovered, written_ends))| {
                 Shard::new(ShardOptions {

@@ -34,6 +34,7 @@ mod repairs;
 mod replica_start;
 mod room;
 mod rounds;
+pub mod start;
 mod successors;
 mod tiering;
 pub mod uploads;

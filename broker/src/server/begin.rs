@@ -16,14 +16,15 @@ use super::listeners::Ports;
 use super::peers::{self, ClusterQuestions};
 use super::{rebuild, recovery};
 use crate::config::Config;
-use crate::ids::PartitionId;
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_EXPECTED_BESIDE_LOGS, FILES_RESERVED};
-use crate::log::{DiskFs, Folder, Fs, Home, MetaLog, journal};
+use crate::log::meta::META_REWRITE_BYTES;
+use crate::log::{DiskFs, Folder, Fs, Home, MetaLog};
 use crate::runtime::clock::Clock;
 use crate::runtime::host::system_limits;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::net::peers::Transport;
-use crate::shard::control_rebuild::{Alone, Logs, why_lost};
+use crate::shard::control_rebuild::Logs;
+use crate::shard::start::{Control, Start, StartError, listed_logs};
 use crate::state::FIRST_NODE;
 
 /// What a starting broker needs to find its place.
@@ -71,78 +72,26 @@ impl Begin<'_> {
             );
         }
         self.life.wait_for("recovering logs".to_owned());
-        let fs: Arc<dyn Fs> = Arc::new(DiskFs);
-        let replayed = journal::replay(&fs, folder.root())?;
-        let mut meta = self.open_meta(folder, &mut home, &fs).await?;
-        replayed.finish(&mut meta)?;
+        let start = Start { fs: Arc::new(DiskFs), root: folder.root().to_owned() };
+        let found = start.open_meta(META_REWRITE_BYTES, self.has_peers(&home))?;
+        if found.needs_new_control() {
+            self.replace_control(folder, &mut home).await?;
+        }
+        let meta = found.finish()?;
         rebuild::check_complete(folder.root(), &home, &meta)?;
-        prepare_files(&*fs, &meta)?;
-        let logs =
-            recovery::open_logs(&fs, folder.root(), &meta, shards, self.life).map_err(ServeError::Thread)?;
-        if let Some(why) = recovery::unread_control(&logs) {
-            return Err(ServeError::Unread { why });
+        prepare_files(&*start.fs, &meta)?;
+        let mut logs = recovery::open_logs(&start, &meta, shards, self.life).map_err(ServeError::Thread)?;
+        let identity = peers::identity(&home, me, self.address.to_owned(), self.config);
+        let (meta, control) =
+            start.check_control(meta, &mut logs, &identity, self.has_peers(&home), self.clock.wall_ms())?;
+        if control == Control::Lost {
+            self.replace_control(folder, &mut home).await?;
         }
-        let mut opened = OpenedFolder { home, fs, meta, logs };
-        if MetaLog::was_alone(&*opened.fs, folder.root()) {
-            return self.rebuild_control(folder, opened);
-        }
-        let why = why_lost(&*opened.fs, folder.root(), opened.home.control, &opened.logs);
-        if let Some(why) = why.filter(|_| !self.elsewhere(&opened.home).is_empty()) {
-            tracing::error!(
-                "this broker's log of the control partition is lost: {why}; restoring it from the other brokers"
-            );
-            opened.meta.note_lost_end(PartitionId::CONTROL)?;
-            self.replace_control(folder, &mut opened.home).await?;
-        }
-        Ok(opened)
+        Ok(OpenedFolder { home, fs: start.fs, meta, logs })
     }
 
-    /// Opens the meta log. If records of it are lost, a new one begins.
-    async fn open_meta(
-        &self,
-        folder: &mut Folder,
-        home: &mut Home,
-        fs: &Arc<dyn Fs>,
-    ) -> Result<MetaLog, ServeError> {
-        let error = match MetaLog::open(Arc::clone(fs), folder.root()) {
-            Err(error) if error.is_lost() => error,
-            opened => return Ok(opened?),
-        };
-        let alone = MetaLog::was_alone(&**fs, folder.root());
-        if alone {
-            tracing::error!(
-                "{error}; this broker has never had peers, so it continues with the contents of its logs"
-            );
-        } else if self.elsewhere(home).is_empty() {
-            return Err(error.into());
-        } else {
-            tracing::error!(
-                "{error}; the replicas on this broker are taken out of service and will be replaced"
-            );
-            self.replace_control(folder, home).await?;
-        }
-        Ok(MetaLog::begin_anew(Arc::clone(fs), folder.root(), alone)?)
-    }
-
-    /// Rebuilds the control partition from what is left, if its log is damaged and this broker was always alone.
-    fn rebuild_control(&self, folder: &Folder, mut opened: OpenedFolder) -> Result<OpenedFolder, ServeError> {
-        let (root, me) = (folder.root(), self.transport.directory().me());
-        let identity = peers::identity(&opened.home, me, self.address.to_owned(), self.config);
-        let now_ms = self.clock.wall_ms();
-        let alone = Alone { fs: &opened.fs, root, identity: &identity, logs: &opened.logs, now_ms };
-        if let Some((why, catalog)) = alone.what_is_left() {
-            tracing::error!(
-                "the control partition's log is damaged: {why}; this broker has never had peers, so it \
-                 rebuilds its topics from the remaining metadata and their logs; retention is suspended for \
-                 each topic until you set it again"
-            );
-            opened.meta = alone.rebuild(catalog, opened.meta).map_err(ServeError::Disk)?;
-            recovery::open_control(&opened.fs, root, &opened.meta, &mut opened.logs);
-        } else if let Some(why) = why_lost(&*opened.fs, root, opened.home.control, &opened.logs) {
-            // Nothing is lost: a newer release wrote the log, or this user may not read it.
-            return Err(ServeError::Unread { why });
-        }
-        Ok(opened)
+    fn has_peers(&self, home: &Home) -> bool {
+        !self.elsewhere(home).is_empty()
     }
 
     /// The addresses where other brokers may be.
@@ -208,9 +157,20 @@ impl Begin<'_> {
     }
 }
 
+impl From<StartError> for ServeError {
+    fn from(error: StartError) -> ServeError {
+        match error {
+            StartError::Journal(error) => ServeError::Journal(error),
+            StartError::Meta(error) => ServeError::Meta(error),
+            StartError::Disk(fatal) => ServeError::Disk(fatal),
+            StartError::Unread { why } => ServeError::Unread { why },
+        }
+    }
+}
+
 /// Refuses a start that would run out of file descriptors half-way, which looks like a failing disk. Limits the file cache.
 fn prepare_files(fs: &dyn Fs, meta: &MetaLog) -> Result<(), ServeError> {
-    let logs = meta.partitions().values().filter(|log| !log.removed).count() as u64;
+    let logs = listed_logs(meta).count() as u64;
     let files = system_limits::files();
     if files < logs + FILES_BESIDE_LOGS_MIN {
         return Err(ServeError::FewFiles { files, logs, advised: 2 * (logs + FILES_RESERVED) });

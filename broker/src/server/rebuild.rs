@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::recovery;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::log::{
     DiskFs, Fatal, Folder, FolderError, Fs, Home, Identity, Kind, Log, MetaLog, PartitionMeta, Recovered,
@@ -17,6 +16,7 @@ use crate::log::{
 use crate::node::limits::CONTROL_VOTERS;
 use crate::runtime::limits::CONTROL_ENTRIES_LEFT_OUT;
 use crate::shard::control_rebuild::Generation;
+use crate::shard::start::initial_log_config;
 use crate::state::{BrokerReport, Catalog, Command, LogReport, PlanError, RebuildPlan};
 
 const CONTROL: PartitionId = PartitionId::CONTROL;
@@ -207,7 +207,7 @@ impl Directory {
             return Ok((report, None));
         }
         let root = self.folder.root();
-        let log = match Log::open(Arc::clone(&self.fs), root, id, record, recovery::config()) {
+        let log = match Log::open(Arc::clone(&self.fs), root, id, record, initial_log_config()) {
             Ok(log) => log,
             Err(error) if id == CONTROL && error.is_unread() => return Err(unreadable(error)),
             Err(_) => return Ok((report, None)),

@@ -9,7 +9,6 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use super::listeners::Listeners;
-use super::recovery;
 use super::{Broker, ServeError, watchdog_thread};
 use crate::api::{self, RequestContext};
 use crate::ids::ShardId;
@@ -27,6 +26,7 @@ use crate::runtime::mail::handle::{Handle, ShardCall};
 use crate::runtime::net::peers::{PeerThread, Peers};
 use crate::runtime::remote::uploads::Uploads;
 use crate::shard::control_rebuild::Logs;
+use crate::shard::start::newest_dates;
 use crate::shard::{Shard, ShardOptions};
 
 /// The running threads.
@@ -67,7 +67,7 @@ impl Shards {
         state: &Monitor,
     ) -> Result<Shards, ServeError> {
         // Before anything is decided by the time.
-        clock_watch::begin(broker.clock, &recovery::newest_dates(&recovered));
+        clock_watch::begin(broker.clock, &newest_dates(&recovered));
         let count = listeners.len();
         let (inboxes, calls): (Vec<_>, Vec<_>) =
             (0..count).map(|_| mpsc::channel(limits::SHARD_INBOX_MAX)).unzip();
