@@ -68,8 +68,6 @@ pub struct Recovered {
     pub lost_end: bool,
     /// The log seems to end there only because the disk cannot read what follows.
     pub unread_end: bool,
-    /// Whether a bad sector may have cut entries off the end, after the durable mark. An interrupted write looks the same.
-    pub may_be_cut_short: bool,
     /// Files of newer segments whose entries do not follow the log's last one.
     unfit: Vec<PathBuf>,
     /// Whether everything came from the disk itself. If the file system cannot do that, the cache may hide a failed write-back
@@ -254,8 +252,6 @@ fn read(
     }
     let (entries, commands) = others(&**fs, &mut fold, &survey, &active, partition, meta)?;
     let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(&**fs, next, from))?;
-    // The first frame of a prepared segment would begin at a sector boundary too.
-    fold.may_be_cut_short |= next.is_ready();
     let clean = Arc::new(CleanStore::open(
         fs.clone(),
         paths::partition_home(root, partition),
@@ -406,7 +402,6 @@ fn assemble(
         holes,
         lost_end: fold.lost_end,
         unread_end: fold.unread_end,
-        may_be_cut_short: fold.may_be_cut_short,
         unfit,
         verified: fold.verified,
         put_right: fold.put_right,

@@ -18,9 +18,6 @@ use crate::segment::{Active, Sealed, SegmentHeader};
 use crate::writer::LogConfig;
 use crate::{FRAME_HEADER_BYTES, FrameHeader, Fs, PartitionMeta, footer, paths};
 
-/// The smallest unit in which a disk fails.
-const SECTOR_BYTES: u64 = 512;
-
 /// What was collected from the segments so far.
 pub(super) struct Fold<'a> {
     fs: &'a dyn Fs,
@@ -39,7 +36,6 @@ pub(super) struct Fold<'a> {
     pub(super) holes: Vec<Hole>,
     pub(super) lost_end: bool,
     pub(super) unread_end: bool,
-    pub(super) may_be_cut_short: bool,
     pub(super) verified: bool,
     pub(super) put_right: usize,
 }
@@ -72,7 +68,6 @@ impl<'a> Fold<'a> {
             holes: Vec::new(),
             lost_end: false,
             unread_end: false,
-            may_be_cut_short: false,
             verified: true,
             put_right: 0,
         }
@@ -194,9 +189,6 @@ impl<'a> Fold<'a> {
         // A file that was not trusted may describe any entries.
         active.indexed_to = has_index.then_some(Index(u64::MAX));
         active.indexed_end = indexed_end;
-        // A bad sector leaves no remains of a frame only if both begin at the same position.
-        let end = active.contents.end;
-        self.may_be_cut_short = active.has_rest() || end.is_multiple_of(SECTOR_BYTES) || found.length <= end;
         Ok(active)
     }
 

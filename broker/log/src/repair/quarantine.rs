@@ -8,6 +8,9 @@ use caudal_broker_base::ids::Index;
 use super::{Built, Stretch};
 use crate::{Log, LogStart, Tip, footer, paths};
 
+/// The smallest unit in which a disk fails.
+const SECTOR_BYTES: usize = 512;
+
 impl Log {
     /// Quarantines a log that has just been opened. `damaged` are entries that the opening may not have read.
     pub fn quarantine(&mut self, damaged: &[Index]) {
@@ -22,6 +25,19 @@ impl Log {
 
     pub fn is_quarantined(&self) -> bool {
         self.is_quarantined
+    }
+
+    /// Whether a bad sector may have cut entries off the end, after the durable mark. An interrupted write looks the same.
+    pub fn may_be_cut_short(&self) -> bool {
+        let end = self.active.contents.end;
+        if self.active.has_rest() || self.active.allocated() <= end || self.next.is_ready() {
+            return true;
+        }
+        // Only zeros follow. That proves something only if their sector still has the end of the last frame.
+        let mut sector = [0; SECTOR_BYTES];
+        let before_end = &mut sector[..end as usize % SECTOR_BYTES];
+        let position = end - before_end.len() as u64;
+        self.active.file.read_at(before_end, position).is_err() || before_end.iter().all(|byte| *byte == 0)
     }
 
     /// Whether the log must be opened again after a repair, to derive its terms, producers and transactions from all entries.

@@ -417,7 +417,8 @@ fn a_damaged_log_keeps_its_torn_tail_until_it_is_repaired() {
     rig.damage(1, payload_at(rig.frames(1)[1].0) + 65, |bytes| bytes[0] ^= 4);
     rig.remove_indexes();
     for _ in 0..2 {
-        assert!(restart(&mut rig).may_be_cut_short && rig.log.active.has_rest());
+        restart(&mut rig);
+        assert!(rig.log.may_be_cut_short() && rig.log.active.has_rest());
     }
     repair(&mut rig, &entries);
     assert!(!rig.log.active.has_rest());

@@ -29,7 +29,7 @@ impl Shard {
         tracing::warn!(%partition, %topic, "the replica is damaged, and cannot vote or lead until it has been repaired");
         // A round raises the durable mark to the end of the log, so that the next opening can trust an index file.
         self.touched.insert(partition);
-        if recovered.may_be_cut_short && !is_mark_exact && !meta.doubtful_tail {
+        if recovered.log.may_be_cut_short() && !is_mark_exact && !meta.doubtful_tail {
             mark!("quarantine: the tail is doubtful");
             tracing::warn!(%partition, %topic, "the damage may include the end of the log: the replica will not vote until it has heard from a leader, or from all other replicas");
             // The jobs that change its files run after this change is durable.

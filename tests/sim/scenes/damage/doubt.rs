@@ -1,6 +1,6 @@
 //! A replica starts with damage, and cannot tell whether that includes the end of its log.
 
-use super::scene::{Part, Scene};
+use super::scene::{PARTITION, Part, Scene};
 use super::*;
 
 #[test]
@@ -35,6 +35,31 @@ fn a_damaged_replica_does_not_vote_away_the_records_that_its_tail_has_lost() {
         scene.world.pulses(60);
         scene.assert_repaired(&receipts);
     }
+}
+
+#[test]
+fn a_bad_sector_that_begins_in_the_last_durable_entry_makes_the_tail_doubtful() {
+    let mut scene = Scene::new();
+    let [intact, damaged, behind] = scene.hosts;
+    let mut receipts = scene.write_old(1);
+    // The durable mark follows this batch, and then waits for a second.
+    let batch =
+        Writer::new(99, PARTITION, false, Acks::All).make(vec![0], scene.world.now.wall_ms, 600).batch;
+    receipts.push(scene.world.answer_to(scene.partition, &batch).expect("a receipt"));
+    scene.kill(behind);
+    receipts.extend(scene.write(1));
+    scene.kill(intact);
+    scene.kill(damaged);
+    assert!(scene.zero_from_last_sector_of(damaged, receipts[1].index));
+
+    scene.world.start(damaged);
+    scene.world.start(behind);
+    scene.world.pulses(100);
+    assert!(scene.has(damaged, &receipts[1]));
+    assert_eq!(scene.world.leader(scene.partition), None);
+    scene.world.start(intact);
+    scene.world.pulses(60);
+    scene.assert_repaired(&receipts);
 }
 
 #[test]

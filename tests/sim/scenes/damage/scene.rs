@@ -97,6 +97,14 @@ impl Scene {
         self.world.hosts[at].fs.flip(&segment, position + header.frame_bytes(), 0x43).expect("a segment");
     }
 
+    /// Zeroes a segment from the sector in which an entry ends. Returns whether the entry keeps its header.
+    pub(super) fn zero_from_last_sector_of(&self, at: usize, index: Index) -> bool {
+        let (segment, position, header) = self.find(at, index);
+        let sector = (position + header.frame_bytes()) / 512 * 512;
+        self.world.hosts[at].fs.zero(&segment, sector..sector + 2048).expect("a segment");
+        sector >= position + FRAME_HEADER_BYTES as u64
+    }
+
     fn find(&self, at: usize, index: Index) -> (PathBuf, u64, FrameHeader) {
         for segment in self.segments(at) {
             let file = self.world.hosts[at].fs.open(&segment, OpenMode::Read).expect("a segment");
