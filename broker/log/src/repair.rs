@@ -45,6 +45,10 @@ impl Stretch {
         self.header.sequence
     }
 
+    pub fn contains(&self, index: Index) -> bool {
+        self.base.index < index && index <= self.goal.index
+    }
+
     /// Its last entry.
     pub fn last_index(&self) -> Index {
         self.goal.index

@@ -41,6 +41,8 @@ pub(super) enum Work {
     GoOn { number: u64, rebuild: Box<Rebuild>, prev: Option<u32>, entries: Vec<Entry> },
     /// Continues a repair without entries that no replica will ever have.
     GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
+    /// Ends a repair that has fetched only some of its entries.
+    FinishPartly { number: u64, rebuild: Box<Rebuild> },
     /// Reads records of a compacted partition for a replica that lacks them.
     ReadClean { to: ReplicaId, range: (Offset, Offset), clean_to: Offset, can_wait: bool },
     /// Writes such records.
@@ -55,6 +57,7 @@ impl LogRead {
             Work::Lend { .. }
             | Work::Repair { .. }
             | Work::GoOn { .. }
+            | Work::FinishPartly { .. }
             | Work::StoreClean { .. }
             | Work::GoOnWithout { .. } => None,
         }
@@ -108,6 +111,10 @@ impl LogRead {
             }
             Work::GoOn { number, rebuild, prev, entries } => {
                 let progress = attempt(|| rebuild.go_on(prev, &entries));
+                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+            }
+            Work::FinishPartly { number, rebuild } => {
+                let progress = attempt(|| rebuild.finish_partly());
                 ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
             }
             Work::GoOnWithout { number, rebuild, lost } => {

@@ -305,12 +305,12 @@ impl Shard {
                 if let Some(start) = &repair.start {
                     self.record_start(partition, &repair.stretch, start);
                 }
-                self.tell_installed(partition, &repair.stretch, &built.lost);
+                self.tell_installed(partition, &repair.stretch, &built);
                 self.reopen_after_round(now, partition);
             }
             (JobDone::Done, Waits::Place(built)) => {
                 open.log.installed(&repair.stretch, &built);
-                self.tell_installed(partition, &repair.stretch, &built.lost);
+                self.tell_installed(partition, &repair.stretch, &built);
                 self.mended(partition);
             }
             _ => open.log.put_off(&repair.stretch, self.ticks + REPAIR_RETRY_TICKS),

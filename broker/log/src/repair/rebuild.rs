@@ -43,6 +43,8 @@ pub struct Built {
     pub(super) has_all_producers: bool,
     /// The records that this repair has replaced with loss entries.
     pub lost: Vec<OffsetRange>,
+    /// Whether it still has damaged entries.
+    pub is_partial: bool,
 }
 
 /// A new file that is being written.
@@ -56,6 +58,8 @@ pub struct Rebuild {
     gather: Gather,
     /// Entries after `contents` that no replica has, each with its term. Their replacements depend on the entry after them.
     unreplaced: Vec<(Index, Term)>,
+    /// The positions, in the new and in the old file, of the last frame that has confirmed entries from another replica.
+    confirmed: Option<(u64, u64)>,
     lost: Vec<OffsetRange>,
 }
 
@@ -86,6 +90,7 @@ impl Reader {
             gather: Gather::default(),
             sources,
             unreplaced: Vec::new(),
+            confirmed: None,
             lost: Vec::new(),
         });
         // Nothing is written until another replica has sent what is missing here.
@@ -122,7 +127,12 @@ impl Rebuild {
         }
         self.finish().map_err(|error| self.fail(error))?;
         let Rebuild { contents, has_all_producers, lost, .. } = *self;
-        Ok(Progress::Built(Built { contents: Box::new(contents), has_all_producers, lost }))
+        Ok(Progress::Built(Built {
+            contents: Box::new(contents),
+            has_all_producers,
+            lost,
+            is_partial: false,
+        }))
     }
 
     /// Continues without the first needed entries, because no replica will ever have them. Other entries replace them.
@@ -141,6 +151,44 @@ impl Rebuild {
             self.unreplaced.extend(lost);
         }
         self.go_on(None, &[])
+    }
+
+    /// Whether [`Rebuild::finish_partly`] would build a file with less damage than the old one.
+    pub fn has_progress(&self) -> bool {
+        self.confirmed.is_some() && self.lost.is_empty() && !self.sources.are_unreadable()
+    }
+
+    /// Completes the file with the rest of the old one, including its damage. The log must be opened again after it is installed.
+    ///
+    /// # Errors
+    /// Like [`Rebuild::go_on`].
+    pub fn finish_partly(mut self: Box<Self>) -> io::Result<Progress> {
+        mark!("repair: a segment is repaired in part");
+        self.copy_rest().map_err(|error| self.fail(error))?;
+        Ok(Progress::Built(Built {
+            contents: Box::new(self.contents),
+            has_all_producers: false,
+            lost: Vec::new(),
+            is_partial: true,
+        }))
+    }
+
+    fn copy_rest(&mut self) -> io::Result<()> {
+        let (mut to, mut from) =
+            self.confirmed.expect("invariant: only a repair with progress is finished partly");
+        let file = self.file.as_ref().expect("invariant: a repair writes its frames before it waits");
+        file.set_len(to)?;
+        loop {
+            let bytes = self.sources.bytes_at(from, WRITE_BYTES as usize)?;
+            if bytes.is_empty() {
+                break;
+            }
+            file.write_at(&[IoSlice::new(bytes)], to)?;
+            from += bytes.len() as u64;
+            to += bytes.len() as u64;
+        }
+        file.allocate(to + FRAME_HEADER_BYTES as u64)?;
+        file.sync()
     }
 
     /// The path of the new file, if there is one. It must be removed if the repair stops here.
@@ -162,7 +210,9 @@ impl Rebuild {
             }
             let next = last.next();
             let expected = self.unreplaced.is_empty().then_some(self.contents.tip.chain);
-            let (prev, entry) = match self.sources.entry(next, expected)? {
+            let local = self.sources.entry(next, expected)?;
+            let is_received = local.is_none();
+            let (prev, entry) = match local {
                 Some((prev, entry)) => (Some(prev), entry),
                 None => match received.binary_search_by_key(&next, |entry| entry.index) {
                     Ok(at) => (received_prev.filter(|_| at == 0), received[at].clone()),
@@ -185,6 +235,11 @@ impl Rebuild {
             }
             if !self.push(&entry)? {
                 return Ok(None);
+            }
+            if is_received
+                && let Some(old) = self.sources.position_after(self.contents.tip.chain, next.next())?
+            {
+                self.confirmed = Some((self.contents.end, old));
             }
         }
     }

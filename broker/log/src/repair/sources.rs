@@ -121,6 +121,24 @@ impl Sources {
         Ok(None)
     }
 
+    /// The position of an entry's frame in the old file, if it follows this chain value.
+    pub(super) fn position_after(&mut self, chain: u32, index: Index) -> io::Result<Option<u64>> {
+        for source in &mut self.files {
+            if source.seek(index)?.is_some_and(|header| header.prev == chain) {
+                return Ok(Some(source.cursor.1));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Up to `length` bytes of the file, whether they are intact or not.
+    pub(super) fn bytes_at(&mut self, position: u64, length: usize) -> io::Result<&[u8]> {
+        match self.files.last_mut() {
+            Some(source) if position < source.pages.length() => source.pages.get(position, length),
+            _ => Ok(&[]),
+        }
+    }
+
     /// An entry with the chain value before it; `None` if it is damaged in every copy. A frame that may be a record's content
     /// counts only if that value is the `expected` one.
     pub(super) fn entry(&mut self, index: Index, expected: Option<u32>) -> io::Result<Option<(u32, Entry)>> {

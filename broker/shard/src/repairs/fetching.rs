@@ -30,6 +30,13 @@ pub(super) struct Fetch {
     pub(super) due: u64,
 }
 
+impl Fetch {
+    /// Whether a replica is down or has not responded.
+    fn misses_a_peer(&self, peers: &RepairPeers) -> bool {
+        peers.is_any_down || peers.up.iter().any(|replica| !self.responses.contains_key(replica))
+    }
+}
+
 impl Shard {
     /// A fetch that is due now.
     pub(super) fn new_fetch(
@@ -171,6 +178,17 @@ impl Shard {
         let Some(open) = self.logs.get(&partition) else { return };
         let is_any_silent = peers.up.iter().any(|replica| !fetch.responses.contains_key(replica));
         let is_quarantined = open.log.is_quarantined();
+        // An operator may end the wait with a recovery, which deletes the other replicas. So take what they have first.
+        if is_quarantined && fetch.misses_a_peer(peers) && repair.start.is_none() {
+            if open.log.damaged_indexes().first().is_some_and(|first| !repair.stretch.contains(*first)) {
+                return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            }
+            if let Some(rebuild) = fetch.rebuild.take_if(|rebuild| rebuild.has_progress()) {
+                self.work_on(partition, Work::FinishPartly { number: repair.number, rebuild });
+                self.repairs.running.insert(partition, (repair, Waits::Work));
+                return;
+            }
+        }
         if is_any_silent && self.ticks < fetch.began + REPAIR_SILENCE_TICKS {
             fetch.asked.clear();
         } else if is_quarantined && fetch.rebuild.is_some() {

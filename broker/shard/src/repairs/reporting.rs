@@ -1,7 +1,7 @@
 //! Tells operators about damage: in the health report, and in the broker's log.
 
 use caudal_broker_base::ids::PartitionId;
-use caudal_broker_log::{OffsetRange, Stretch};
+use caudal_broker_log::{Built, OffsetRange, Stretch};
 
 use crate::{OpenLog, Shard, ShardEffect};
 
@@ -111,12 +111,16 @@ impl Shard {
         self.effects.push_back(ShardEffect::Mended { partition });
     }
 
-    /// `lost` are the records that loss entries have replaced.
-    pub(super) fn tell_installed(&mut self, partition: PartitionId, stretch: &Stretch, lost: &[OffsetRange]) {
+    pub(super) fn tell_installed(&mut self, partition: PartitionId, stretch: &Stretch, built: &Built) {
         let Some(open) = self.logs.get(&partition) else { return };
         let place = format!("{}:{}", open.topic, partition.partition);
         let (first, next) = stretch.offsets();
         let segment = stretch.sequence();
+        if built.is_partial {
+            return tracing::info!(partition = %place, segment, "repaired the part of a damaged segment that the running replicas have");
+        }
+        let mut lost = built.lost.clone();
+        lost.retain(|range| range.last >= open.log.start().log_start);
         if lost.is_empty() {
             return tracing::info!(partition = %place, segment, %first, %next, "repaired a damaged segment");
         }
@@ -127,7 +131,7 @@ impl Shard {
             let losses = self.repairs.losses.entry(partition).or_default();
             losses.extend(lost.iter().filter(|range| range.last >= uploaded_to));
         }
-        self.tell_lost(partition, lost);
+        self.tell_lost(partition, &lost);
     }
 }
 

@@ -110,6 +110,39 @@ fn a_record_is_lost_only_after_every_replica_has_confirmed_exactly_that() {
 }
 
 #[test]
+fn a_replica_that_waits_for_a_stopped_broker_keeps_what_a_running_one_has() {
+    for part in [Part::Payload, Part::Header] {
+        let mut scene = Scene::new();
+        let [damaged, stopped, behind] = scene.hosts;
+        let mut receipts = scene.write_old(1);
+        // This repair seals a segment.
+        scene.damage(damaged, receipts[0].index, Part::Payload);
+        scene.scrub(damaged);
+        scene.world.pulses(40);
+        receipts.extend(scene.write_old(2));
+        scene.kill(behind);
+        receipts.extend(scene.write_old(2));
+        scene.kill(stopped);
+        scene.kill(damaged);
+        scene.damage(damaged, receipts[1].index, part);
+        scene.damage(damaged, receipts[3].index, part);
+        scene.world.start(damaged);
+        scene.world.start(behind);
+        scene.world.pulses(100);
+        // The waiting repair must not block that of an earlier segment.
+        scene.damage(damaged, receipts[0].index, Part::Payload);
+        scene.scrub(damaged);
+        scene.world.pulses(100);
+        let readable: Vec<bool> = receipts.iter().map(|receipt| scene.has(damaged, receipt)).collect();
+        assert_eq!(readable, [true, true, true, false, true], "{part:?}");
+
+        scene.world.start(stopped);
+        scene.world.pulses(100);
+        scene.assert_repaired(&receipts);
+    }
+}
+
+#[test]
 fn a_truncation_after_a_damaged_entry_waits_for_the_repair() {
     let mut scene = Scene::new();
     let [deposed, second, third] = scene.hosts;
