@@ -161,7 +161,7 @@ impl Shard {
         if is_quarantined {
             self.request_replacement(now, partition, verdict == Verdict::Replace);
         }
-        if verdict != Verdict::Replace && !(is_quarantined && fetch.responses.is_empty()) {
+        if verdict != Verdict::Replace && (fetch.misses_a_peer(peers) || !is_quarantined) {
             self.tell_unavailable(partition, &repair.stretch);
         }
         self.wait_for_peers(now, partition, (repair, fetch), peers);
@@ -194,8 +194,10 @@ impl Shard {
         } else if is_quarantined && fetch.rebuild.is_some() {
             // A replica that has the same damage scans its segment for each request.
             let is_costly = fetch.responses.values().any(|response| response.lack() == Lack::Damaged);
+            let pause =
+                if is_costly && fetch.misses_a_peer(peers) { REPAIR_RETRY_TICKS } else { SECOND_TICKS };
             fetch = self.new_fetch(now, fetch.rebuild, fetch.run);
-            fetch.due += if is_costly { REPAIR_RETRY_TICKS } else { SECOND_TICKS };
+            fetch.due += pause;
         } else {
             // Other stretches get their turn. A broker that returns ends the longer pause.
             let pause =
