@@ -51,8 +51,8 @@ pub(super) struct Repairs {
     last_number: u64,
     /// Logs whose cancelled repair is still writing its file on another thread.
     cancelled: BTreeSet<PartitionId>,
-    /// Logs that are about to be opened again, with the damaged entries for which they will then be quarantined.
-    reopening: BTreeMap<PartitionId, Vec<Index>>,
+    /// Logs that are about to be opened again.
+    reopening: BTreeMap<PartitionId, quarantine::Reopening>,
     /// Quarantined logs whose replacement has been requested.
     irreparable: BTreeSet<PartitionId>,
     /// The replicas for which a response is being read.
@@ -306,7 +306,7 @@ impl Shard {
                     self.record_start(partition, &repair.stretch, start);
                 }
                 self.tell_installed(partition, &repair.stretch, &built);
-                self.reopen_after_round(now, partition);
+                self.reopen_after_repair(now, partition, &repair.stretch);
             }
             (JobDone::Done, Waits::Place(built)) => {
                 open.log.installed(&repair.stretch, &built);

@@ -12,15 +12,19 @@ use crate::{Log, LogStart, Tip, footer, paths};
 const SECTOR_BYTES: usize = 512;
 
 impl Log {
-    /// Quarantines a log that has just been opened. `damaged` are entries that the opening may not have read.
-    pub fn quarantine(&mut self, damaged: &[Index]) {
+    /// Quarantines a log that has just been opened, if it is damaged.
+    pub fn quarantine(&mut self) {
+        self.is_quarantined = self.is_damaged() && !self.lost_end;
+    }
+
+    /// Adds damage that was known before the log was opened again. An opening does not read all entries.
+    pub fn note_damaged(&self, damaged: &[Index]) {
         let mut known = self.shared.damaged_entries();
         for index in damaged {
             if (self.start.first_index..=self.written()).contains(index) {
                 known.note(*index);
             }
         }
-        self.is_quarantined = !known.is_empty() && !self.lost_end;
     }
 
     pub fn is_quarantined(&self) -> bool {

@@ -382,7 +382,7 @@ fn restart(rig: &mut Rig) -> Recovered {
     let recovered = rig.restart();
     rig.log.note_holes(&recovered.holes);
     if recovered.needs_quarantine(&rig.meta()) {
-        rig.log.quarantine(&[]);
+        rig.log.quarantine();
     }
     recovered
 }

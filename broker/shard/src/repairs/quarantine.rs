@@ -1,11 +1,19 @@
 //! Takes a damaged replica out of its Raft group, and lets it return after the repair (ADR 73).
 
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::ids::{Index, PartitionId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Job, MetaField, PartitionMeta, Recovered};
+use caudal_broker_log::{Job, MetaField, PartitionMeta, Recovered, Stretch};
 use caudal_broker_node::{LogEvent, Now};
 
 use crate::{Owner, Shard};
+
+/// What a log that is opened again inherits.
+#[derive(Default)]
+pub(super) struct Reopening {
+    damaged: Vec<Index>,
+    /// Whether this damage quarantines it even if the opening finds no hole.
+    leaves_raft: bool,
+}
 
 impl Shard {
     /// Called for every log that has been opened, before its replica starts.
@@ -18,8 +26,10 @@ impl Shard {
         recovered.log.note_holes(&recovered.holes);
         let known = self.repairs.reopening.remove(&partition);
         let is_mark_exact = known.is_some();
-        if meta.can_be_quarantined(partition) {
-            recovered.log.quarantine(&known.unwrap_or_default());
+        let known = known.unwrap_or_default();
+        recovered.log.note_damaged(&known.damaged);
+        if known.leaves_raft || recovered.needs_quarantine(meta) {
+            recovered.log.quarantine();
         }
         if !recovered.log.is_quarantined() {
             return;
@@ -42,13 +52,23 @@ impl Shard {
     pub(crate) fn begin_quarantine(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get(&partition) else { return };
         mark!("quarantine: a running replica leaves Raft");
-        self.repairs.reopening.insert(partition, open.log.damaged_indexes());
-        self.reopen_after_round(now, partition);
+        self.reopen_after_round(
+            now,
+            partition,
+            Reopening { damaged: open.log.damaged_indexes(), leaves_raft: true },
+        );
+    }
+
+    pub(super) fn reopen_after_repair(&mut self, now: Now, partition: PartitionId, repaired: &Stretch) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        let mut damaged = open.log.damaged_indexes();
+        damaged.retain(|index| !repaired.contains(*index));
+        self.reopen_after_round(now, partition, Reopening { damaged, leaves_raft: false });
     }
 
     /// Opens a log again once its meta changes are durable, because the replica then relies on its stored term and vote.
-    pub(super) fn reopen_after_round(&mut self, now: Now, partition: PartitionId) {
-        self.repairs.reopening.entry(partition).or_default();
+    fn reopen_after_round(&mut self, now: Now, partition: PartitionId, reopening: Reopening) {
+        self.repairs.reopening.insert(partition, reopening);
         // With an exact durable mark, the opening cannot take a damaged entry for a torn write.
         if let Some(open) =
             self.logs.get(&partition).filter(|open| open.log.synced().0 > open.meta.durable_index)
