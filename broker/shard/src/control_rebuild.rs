@@ -18,6 +18,7 @@ use caudal_broker_node::Identity;
 use caudal_broker_state::{Catalog, Command, CommandError, NewMember};
 
 use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, SEGMENT_FIRST_BYTES};
+use crate::successors::newest_head;
 
 const ID: PartitionId = PartitionId::CONTROL;
 
@@ -97,7 +98,16 @@ impl Alone<'_> {
         let opened = self.logs.iter().flat_map(BTreeMap::values).filter_map(|(_, log)| log.as_ref().ok());
         let last_ms = opened.map(|log| log.append_time).fold(record.append_time, i64::max);
         let now_ms = self.now_ms.max(last_ms + 1);
-        catalog.rebuild(self.identity.node, meta.partitions(), now_ms);
+        let mut records = meta.partitions().clone();
+        for (id, (_, log)) in self.logs.iter().flatten() {
+            // Only its head shows that a topic is tiered, and under which epoch.
+            if let (Some(record), Ok(log)) = (records.get_mut(id), log)
+                && let Some(head) = newest_head(record, log)
+            {
+                record.head = head.encode();
+            }
+        }
+        catalog.rebuild(self.identity.node, &records, now_ms);
         let (index, term) = self.new_position(&record);
         let voters = Voters { voters: vec![control.0], ..Voters::default() };
         self.tell().map_err(|e| Fatal::file("write", &paths::rebuilt_path(self.root), e))?;

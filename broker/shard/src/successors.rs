@@ -162,9 +162,7 @@ impl Shard {
 fn inherited(successor: &SuccessorReplica, meta: &PartitionMeta, recovered: &Recovered) -> Inherited {
     let moved = recovered.control.iter().filter(|entry| entry.kind == Kind::SetLogStart);
     let starts = moved.filter_map(|entry| entry.payload.as_ref().try_into().ok().map(i64::from_le_bytes));
-    let uploads = recovered.control.iter().filter(|entry| entry.kind == Kind::Tiered);
-    let heads = meta.start().head.into_iter().chain(uploads.filter_map(|entry| Head::decode(&entry.payload)));
-    let head = heads.reduce(|current, head| if head.follows(Some(&current)) { head } else { current });
+    let head = newest_head(meta, recovered);
     Inherited {
         replica: successor.replica,
         term: successor.term.max(Term(meta.term + 1)).max(Term(recovered.last_term.0 + 1)),
@@ -173,4 +171,11 @@ fn inherited(successor: &SuccessorReplica, meta: &PartitionMeta, recovered: &Rec
         log_start: Offset(starts.fold(meta.log_start, i64::max)).max(head.unwrap_or_default().log_start),
         head,
     }
+}
+
+/// The head of a tiered log if all its entries count as committed. A record that was lost and created again may have none.
+pub(crate) fn newest_head(meta: &PartitionMeta, recovered: &Recovered) -> Option<Head> {
+    let uploads = recovered.control.iter().filter(|entry| entry.kind == Kind::Tiered);
+    let heads = meta.start().head.into_iter().chain(uploads.filter_map(|entry| Head::decode(&entry.payload)));
+    heads.reduce(|current, head| if head.follows(Some(&current)) { head } else { current })
 }

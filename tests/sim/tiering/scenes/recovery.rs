@@ -210,3 +210,22 @@ fn an_adoption_after_a_tombstone_stops() {
     assert!(matches!(scene.objects().list("").unwrap().pop(), Some(Name::Claim(_))));
     assert!(scene.cluster.leaders(partition()).is_empty());
 }
+
+#[test]
+fn a_topic_stays_tiered_if_its_only_broker_loses_the_meta_log_and_the_control_log() {
+    let mut scene = Scene::new(1, &EAGER[..1]);
+    scene.write();
+    scene.until("the record is uploaded", |scene| scene.reader().head().is_some());
+    scene.stop(0);
+    let world = &mut scene.cluster.world;
+    let host = &mut world.hosts[0];
+    for sequence in [1, 2] {
+        host.fs.remove_file(&paths::meta_path(Path::new(ROOT), sequence)).expect("a file");
+    }
+    host.fs.remove_dir_all(&paths::partition_home(Path::new(ROOT), PartitionId::CONTROL)).expect("a log");
+    host.control_ruined = true;
+    world.start(0);
+    (0..20).for_each(|_| world.pulse());
+    let catalog = crate::agreement::catalog(&world.hosts).expect("a catalog");
+    assert!(catalog.topic_by_id(partition().topic).expect("a topic").config.tiering.enabled);
+}
