@@ -120,7 +120,12 @@ impl World {
             }
             let others = self.members.all.iter().enumerate().filter(|(other, _)| *other != at);
             let mut others = others.filter(|(_, other)| other.group == group);
-            if let Some((_, other)) = others.find(|(_, other)| other.holds(partition, tick)) {
+            // Guarantee 9: a deleted topic can return with a rebuilt catalog, after the group has forgotten its owners.
+            let may_have_returned = self.members.deleted.contains(&partition.topic)
+                && self.coverage.counts.get("lost control logs") > 0;
+            if let Some((_, other)) =
+                others.find(|(_, other)| other.holds(partition, tick) && !may_have_returned)
+            {
                 let (one, two) = (&other.id, &view.member);
                 self.wrong.push(format!("partition {partition} is of {one} and of {two} in group {group}"));
             }

@@ -80,6 +80,8 @@ pub(crate) struct Members {
     /// Commits of members that are gone.
     late: Vec<(Share, GroupRequest)>,
     topics: u128,
+    /// The topics whose deletion was requested.
+    pub(crate) deleted: Vec<TopicId>,
 }
 
 pub(crate) fn group_name(group: usize) -> GroupName {
@@ -114,6 +116,7 @@ impl Members {
             named: 0,
             late: Vec::new(),
             topics: 0,
+            deleted: Vec::new(),
         }
     }
 }
@@ -386,7 +389,10 @@ impl World {
                 chosen: vec![],
                 validate_only: false,
             },
-            Some(_) => Request::DeleteTopics { names: vec!["u".into()], validate_only: false },
+            Some(_) => {
+                self.members.deleted.extend(catalog.topic("u").map(|topic| topic.id));
+                Request::DeleteTopics { names: vec!["u".into()], validate_only: false }
+            }
         };
         self.ask_control(Waiting::Other, request);
     }
