@@ -174,10 +174,16 @@ impl Shared {
     }
 
     fn open(&self, sealed: &Sealed) -> Result<Arc<Loaded>, ScanError> {
-        let segment = Arc::new(sealed.load(&*self.fs, &self.dir)?);
+        let (segment, holes) = sealed.load(&*self.fs, &self.dir)?;
+        let segment = Arc::new(segment);
         let mut loaded = self.loaded();
         // A repair may have replaced the segment meanwhile: later readers must not get the old file, or a map of its length.
         if self.segments().sealed_at(sealed.tip.index).is_some_and(|now| std::ptr::eq(&**now, sealed)) {
+            // Readers take an unknown range that is not marked for one that can never be repaired.
+            for hole in holes {
+                self.damaged_entries().note(hole.first_index);
+                hole.offsets().into_iter().for_each(|range| self.damage().mark(range));
+            }
             push_latest(&mut loaded, sealed.header.sequence, self.fs.file_cache().insert(&segment));
         }
         Ok(segment)

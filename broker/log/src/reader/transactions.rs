@@ -68,23 +68,23 @@ impl Reader {
         Ok(match self.outcome(header.producer_id, frame.base_offset)? {
             Some(Outcome::Marker { commit: true, .. }) => Verdict::Return,
             Some(Outcome::Marker { commit: false, .. }) => Verdict::Skip,
-            Some(Outcome::Unknown(range)) => Verdict::Damaged(self.undecidable(frame, range)),
+            Some(Outcome::Unknown(range)) if self.may_be_repaired(range) => Verdict::Damaged(range),
+            // The repair has just finished.
+            unknown @ Some(_) if self.outcome(header.producer_id, frame.base_offset)? != unknown => {
+                Verdict::Stop
+            }
+            Some(Outcome::Unknown(_)) => Verdict::Damaged(self.lose(frame.base_offset, frame.next_offset())),
             None => Verdict::Stop,
         })
     }
 
-    /// The damage that a reader of a batch meets if its marker may lie in `unknown`: that range while it may be repaired, and
-    /// otherwise the batch itself.
-    fn undecidable(&self, frame: &FrameHeader, unknown: OffsetRange) -> OffsetRange {
+    /// If not, a batch whose marker may lie in `unknown` is lost too.
+    fn may_be_repaired(&self, unknown: OffsetRange) -> bool {
         let is_in_segment =
             matches!(self.shared.clean.layout().source(unknown.first), Source::Segments { .. });
         let is_known = self.shared.damage().at(unknown.first).is_some();
         let is_lost = self.shared.damaged_entries().lost_at(unknown.first).is_some();
-        if is_in_segment && is_known && !is_lost {
-            unknown
-        } else {
-            self.lose(frame.base_offset, frame.next_offset())
-        }
+        is_in_segment && is_known && !is_lost
     }
 
     pub(crate) fn outcome(&self, producer_id: i64, offset: Offset) -> Result<Option<Outcome>, ReadError> {

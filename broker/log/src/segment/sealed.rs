@@ -9,7 +9,7 @@ use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{ScanError, scan};
 use crate::sparse_ranges::SparseRanges;
-use crate::{File, Fs, Map, OpenMode, Tip, footer, paths};
+use crate::{File, Fs, Hole, Map, OpenMode, Tip, footer, paths};
 
 /// What stays in memory of a sealed segment.
 #[derive(Debug, Clone)]
@@ -50,20 +50,25 @@ impl Sealed {
         }
     }
 
-    /// Opens and maps the file. The indexes come from its `.idx` file, or from a scan if that cannot be trusted.
-    pub(crate) fn load(&self, fs: &dyn Fs, dir: &Path) -> Result<Loaded, ScanError> {
+    /// Opens and maps the file. The indexes come from its `.idx` file, or from a scan if that cannot be trusted. Also returns the
+    /// damage that the scan finds.
+    pub(crate) fn load(&self, fs: &dyn Fs, dir: &Path) -> Result<(Loaded, Vec<Hole>), ScanError> {
         let file = fs.open(&paths::segment_path(dir, self.header.sequence), OpenMode::Read)?;
         let map = file.map(self.end)?;
-        let indexes = match self.footer(fs, dir) {
-            Some(contents) => contents.indexes,
+        let (indexes, holes) = match self.footer(fs, dir) {
+            Some(contents) => (contents.indexes, Vec::new()),
             None => {
                 let mut contents = Contents::empty(self.base, ProducerFold::default());
                 let mut pages = Pages::new(file.clone(), From::Cache)?;
                 scan(&mut pages, &mut contents, self.tip.index, Some(self.tip.index.next()))?;
-                contents.indexes
+                if contents.tip.index < self.tip.index {
+                    // Otherwise a later marker would decide the transactions that ended here.
+                    contents.skip_rest(&self.tip);
+                }
+                (contents.indexes, contents.holes)
             }
         };
-        Ok(Loaded { file, map, indexes })
+        Ok((Loaded { file, map, indexes }, holes))
     }
 
     /// The content of the segment's `.idx` file, if it describes exactly these frames.

@@ -105,6 +105,27 @@ fn a_damaged_abort_marker_never_lets_the_next_commit_expose_its_batch() {
     }
 }
 
+/// A repaired segment has no index file either.
+#[test]
+fn a_reader_waits_for_a_marker_whose_damage_it_finds_in_a_segment_without_an_index_file() {
+    for loses_rest in [false, true] {
+        let rig = log(SMALL);
+        let mut frames = (1..rig.log.segments_len() as u64)
+            .flat_map(|it| rig.frames(it).into_iter().map(move |frame| (it, frame)));
+        let (sequence, (position, _)) =
+            frames.find(|(_, (_, frame))| frame.base_offset == Offset(16)).unwrap();
+        match loses_rest {
+            true => rig.damage(sequence, position, |bytes| bytes.fill(0)),
+            false => rig.damage(sequence, payload_at(position) + 69, |bytes| bytes[0] ^= 1),
+        }
+        rig.remove_indexes();
+        rig.log.shared.forget(sequence);
+        let result = read(&rig, 0, Visibility::COMMITTED_RECORDS);
+        assert!(matches!(result, Err(ReadError::Damaged { first: Offset(16), .. })), "{result:?}");
+        assert!(rig.log.is_damaged() && rig.log.reader().lost_at(Offset(0)).is_none());
+    }
+}
+
 #[test]
 fn an_export_keeps_every_batch_and_waits_for_the_repair_of_a_marker() {
     let mut rig = log(SMALL);
