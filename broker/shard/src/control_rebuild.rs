@@ -17,7 +17,7 @@ use caudal_broker_log::{
 use caudal_broker_node::Identity;
 use caudal_broker_state::{Catalog, Command, CommandError, NewMember};
 
-use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, SEGMENT_FIRST_BYTES};
+use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, REBUILD_LEAD_MS, SEGMENT_FIRST_BYTES};
 use crate::successors::newest_head;
 
 const ID: PartitionId = PartitionId::CONTROL;
@@ -107,7 +107,9 @@ impl Alone<'_> {
                 record.head = head.encode();
             }
         }
-        catalog.rebuild(self.identity.node, &records, now_ms);
+        // An earlier rebuild may have set the counters ahead of the clock, and its snapshot may be lost now.
+        let lead_ms = record.generation.saturating_sub(1).cast_signed().saturating_mul(REBUILD_LEAD_MS);
+        catalog.rebuild(self.identity.node, &records, now_ms.saturating_add(lead_ms));
         let (index, term) = self.new_position(&record);
         let voters = Voters { voters: vec![control.0], ..Voters::default() };
         self.tell().map_err(|e| Fatal::file("write", &paths::rebuilt_path(self.root), e))?;

@@ -42,6 +42,9 @@ pub const REPAIR_AGAIN_TICKS: u64 = 6000;
 /// Indexes that a control log skips when it goes on without entries that it lost: they may have been used.
 pub const CONTROL_ENTRIES_LEFT_OUT: u64 = 1_000_000;
 
+/// More than one rebuild can set the catalog's counters ahead of the clock: it skips 2³² numbers, and a millisecond has 2¹².
+pub const REBUILD_LEAD_MS: i64 = 1 << 21;
+
 /// The most offsets that one run of the cleaner maps. Their bits take 8 MiB.
 pub const KEY_MAP_OFFSETS_MAX: i64 = 64 * 1024 * 1024;
 

@@ -108,6 +108,26 @@ fn two_rebuilds_at_the_same_time_issue_different_producer_ids() {
     assert_eq!(revisions[0], revisions[1], "both rebuilds derive the same counters");
 }
 
+/// Tiered topics upload under that revision, and stop if the store has an object with a later one.
+#[test]
+fn each_rebuild_raises_the_revision_even_if_the_previous_snapshot_is_lost() {
+    let mut world = single_broker();
+    let mut revisions = Vec::new();
+    for keeps_snapshot in [false, true, false] {
+        world.crash_as(0, Crash::ProcessDies);
+        let fs = world.hosts[0].fs.clone();
+        let home = paths::partition_home(root(), PartitionId::CONTROL);
+        let generation = MetaLog::peek(&*fs, root()).expect("a meta log")[&PartitionId::CONTROL].generation;
+        let lost = if keeps_snapshot { home.join(generation.to_string()) } else { home };
+        fs.remove_dir_all(&lost).expect("a log");
+        world.hosts[0].control_ruined = true;
+        world.start(0);
+        world.pulses(5);
+        revisions.push(catalog(&world).revision());
+    }
+    assert!(revisions.is_sorted_by(|earlier, later| earlier < later), "{revisions:?}");
+}
+
 #[test]
 fn a_partition_keeps_its_replica_id_and_records_after_its_command_is_lost() {
     let mut world = single_broker();
