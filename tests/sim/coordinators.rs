@@ -20,6 +20,7 @@ impl World {
             Said::Seek { share, .. } => share.0,
             _ => self.members.all[at].group,
         };
+        tracing::info!("group {group}: response {ticket}: {answer:?}");
         if let Err(refusal) = &answer {
             match refusal {
                 Refusal::Group(GroupRefusal::NotCoordinator { leader: Some(leader), .. }) => {

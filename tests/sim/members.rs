@@ -212,6 +212,7 @@ impl World {
             return None;
         }
         let (ticket, partition) = (self.ticket(host, Waiting::Member { member, said }), home_of(group));
+        tracing::info!("group {group}: request {ticket} to host {host}: {request:?}");
         self.input(
             host,
             partition,
