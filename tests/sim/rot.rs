@@ -257,7 +257,7 @@ impl World {
     pub(crate) fn may_be_closed(&self, at: usize, id: PartitionId) -> bool {
         let latest = self.rotten.get(&id).filter(|(host, _)| *host == at).map(|(_, newest)| *newest);
         let Some(newest) = latest.or(self.damage.newest_damaged(id, at)) else {
-            return self.is_given_up(at, id) || self.wiped == Some(id);
+            return self.is_given_up(at, id) || self.wiped == Some(id) || self.predates_control_log(at, id);
         };
         let catalog = self.hosts[at].broker.as_ref().and_then(|broker| broker.catalog.as_ref());
         let topic = catalog.and_then(|catalog| catalog.topic_by_id(id.topic));
@@ -267,6 +267,12 @@ impl World {
         let records = MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default();
         let has_old_log = records.get(&id).is_none_or(|record| record.replica_id <= newest.0);
         has_old_log || here.is_none_or(|(_, replica)| replica <= newest)
+    }
+
+    /// Whether a broker lost its control log before it had created this replica. It cannot tell that from a lost replica.
+    fn predates_control_log(&self, at: usize, id: PartitionId) -> bool {
+        let records = MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default();
+        self.damage.newest_damaged(PartitionId::CONTROL, at).is_some() && !records.contains_key(&id)
     }
 
     /// Whether a partition's only replica was on a broker that does not know any more whether it ever had an entry.
