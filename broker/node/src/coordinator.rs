@@ -215,7 +215,7 @@ impl Coordinator {
             // A join that another one has overtaken would end the membership which that one began.
             _ if self.is_doubtful(&request)
                 || self.rounds.has_question_before(&request)
-                || self.rounds.has_rival(&request) =>
+                || self.rounds.has_rival(&request, &self.groups) =>
             {
                 // The member counts as heard while its request waits for the log.
                 if let Some((group, member)) = request.speaker() {
@@ -381,7 +381,7 @@ impl Coordinator {
                     GroupPlan::Propose(_) => Err(Refusal::LeaderNotReady),
                 };
                 self.answers.push((ticket, answer));
-            } else if self.speaker_expires(&request) || self.rounds.has_rival(&request) {
+            } else if self.speaker_expires(&request) || self.rounds.has_rival(&request, &self.groups) {
                 // The expiry or the other join was proposed after the request: the answer must wait for its outcome.
                 self.gather(PendingRequest::Question(request, ticket), ticket);
             } else if let Some(answer) = self.decide(ticket, request, context, tick) {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, PartitionId, Term};
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
-    ClassicRequest, ConvertedMember, GroupCommand, GroupRequest, GroupRound, NewOffset, Resolution,
+    ClassicRequest, ConvertedMember, GroupCommand, GroupRequest, GroupRound, Groups, NewOffset, Resolution,
     Subscription, TransactionCommand, TransactionRequest,
 };
 use caudal_proto::name::GroupName;
@@ -37,6 +37,8 @@ pub(crate) struct CommandBatch {
     unused_groups: BTreeSet<GroupName>,
     /// The instance ids with which members join.
     claims: Vec<(GroupName, Arc<str>)>,
+    /// The members that join for an assignment by the coordinator.
+    joins: Vec<(GroupName, Arc<str>)>,
 }
 
 impl CommandBatch {
@@ -57,6 +59,8 @@ pub(super) struct Rounds {
     questions: Counts,
     /// How many joins with each instance id are gathered or proposed.
     claims: Counts,
+    /// How many joins of each member for an assignment by the coordinator are gathered or proposed.
+    joins: Counts,
 }
 
 /// Counts by group, and by member id or instance id.
@@ -86,6 +90,11 @@ impl Counts {
     fn contains(&self, key: Key<'_>) -> bool {
         !self.0.is_empty() && owned(key).is_some_and(|key| self.0.contains_key(&key))
     }
+
+    fn contains_group(&self, group: &GroupName) -> bool {
+        let first = self.0.range((group.clone(), Arc::default())..).next();
+        first.is_some_and(|((counted, _), _)| counted == group)
+    }
 }
 
 impl Rounds {
@@ -93,7 +102,10 @@ impl Rounds {
     pub(super) fn gather(&mut self, pending: PendingRequest) {
         self.gathered_bytes += pending.bytes();
         match &pending {
-            PendingRequest::Change(command, _) => self.claims.add(command.claimed_instance()),
+            PendingRequest::Change(command, _) => {
+                self.claims.add(command.claimed_instance());
+                self.joins.add(command.joining_consumer());
+            }
             PendingRequest::Question(request, _) => self.questions.add(request.speaker()),
         }
         self.gathered.push_back(pending);
@@ -104,9 +116,11 @@ impl Rounds {
         self.questions.contains(request.speaker())
     }
 
-    /// Whether the request joins with an instance id that an unapplied command may give to another member.
-    pub(super) fn has_rival(&self, request: &GroupRequest) -> bool {
+    /// Whether the request is a join whose outcome depends on an unapplied one, which may take its instance id or change the
+    /// group's protocol.
+    pub(super) fn has_rival(&self, request: &GroupRequest, groups: &Groups) -> bool {
         self.claims.contains(request.claimed_instance())
+            || groups.joined_classic_group(request).is_some_and(|group| self.joins.contains_group(group))
     }
 
     /// Bytes of the gathered requests, about.
@@ -145,6 +159,8 @@ impl Rounds {
                     }
                     self.claims.remove(command.claimed_instance());
                     round.claims.extend(owned(command.claimed_instance()));
+                    self.joins.remove(command.joining_consumer());
+                    round.joins.extend(owned(command.joining_consumer()));
                     commands.push(command);
                     round.changes.push(ticket);
                 }
@@ -162,6 +178,9 @@ impl Rounds {
     pub(super) fn proposed(&mut self, entry: &Entry, round: CommandBatch) {
         round.questions.iter().for_each(|(request, _)| self.questions.add(request.speaker()));
         round.claims.iter().for_each(|(group, instance)| self.claims.add(Some((group, instance))));
+        for (group, member) in &round.joins {
+            self.joins.add(Some((group, member)));
+        }
         self.proposed.push_back((entry.index, entry.term, round));
     }
 
@@ -183,6 +202,9 @@ impl Rounds {
         {
             round.questions.iter().for_each(|(request, _)| self.questions.remove(request.speaker()));
             round.claims.iter().for_each(|(group, instance)| self.claims.remove(Some((group, instance))));
+            for (group, member) in &round.joins {
+                self.joins.remove(Some((group, member)));
+            }
             if (index, term) == (entry.index, entry.term) {
                 return (Some(round), lost);
             }
@@ -202,6 +224,7 @@ impl Rounds {
         self.gathered_bytes = 0;
         self.questions.0.clear();
         self.claims.0.clear();
+        self.joins.0.clear();
         (proposed, never)
     }
 }

@@ -12,11 +12,34 @@ use caudal_proto::name::GroupName;
 
 use super::{CONSUMER, of_another_kind};
 use crate::groups::membership::Member;
-use crate::groups::request::{Beat, ClassicPhase, ClassicView, ConsumerMetadata, Joining};
-use crate::groups::{GroupPlan, Groups, GroupsContext};
+use crate::groups::request::{
+    Beat, ClassicPhase, ClassicRequest, ClassicView, ConsumerMetadata, GroupRequest, Joining,
+};
+use crate::groups::{GroupCommand, GroupPlan, Groups, GroupsContext};
 use crate::limits::{GROUP_REBALANCE_MS, GROUP_SESSION_MS};
 
+impl GroupCommand {
+    /// The member that this command lets join for an assignment by the coordinator.
+    pub fn joining_consumer(&self) -> Option<(&GroupName, &Arc<str>)> {
+        match self {
+            GroupCommand::Beat(update) if update.epoch == 0 => Some((&update.group, &update.member)),
+            _ => None,
+        }
+    }
+}
+
 impl Groups {
+    /// The group that the request joins, if its members would make the assignment themselves.
+    ///
+    /// Such a request must not be planned while the group has an unapplied [`GroupCommand::joining_consumer`]. An empty classic
+    /// group changes its protocol only at the end of a round, so it would accept both and assign each partition twice.
+    pub fn joined_classic_group<'a>(&self, request: &'a GroupRequest) -> Option<&'a GroupName> {
+        let GroupRequest::Classic(ClassicRequest::Join { joining, .. }) = request.inner() else {
+            return None;
+        };
+        (!self.is_shared_out(joining)).then_some(&joining.group)
+    }
+
     /// Whether the coordinator makes the assignment in the group that a member joins.
     pub(super) fn is_shared_out(&self, joining: &Joining) -> bool {
         let Some(group) = self.groups.get(&joining.group).filter(|group| group.classic.is_none()) else {
