@@ -269,24 +269,29 @@ impl World {
         has_old_log || here.is_none_or(|(_, replica)| replica <= newest)
     }
 
-    /// Whether a broker lost its control log before it had created this replica. It cannot tell that from a lost replica.
+    /// Whether a broker lost its control log before it had created this replica. By guarantee 9, the replica counts as lost.
     fn predates_control_log(&self, at: usize, id: PartitionId) -> bool {
-        let records = MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default();
-        self.damage.newest_damaged(PartitionId::CONTROL, at).is_some() && !records.contains_key(&id)
+        if self.founders == 1 || self.damage.newest_damaged(PartitionId::CONTROL, at).is_none() {
+            return false;
+        }
+        !MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default().contains_key(&id)
     }
 
     /// Whether a partition's only replica was on a broker that does not know any more whether it ever had an entry.
     pub(crate) fn is_given_up(&self, at: usize, id: PartitionId) -> bool {
-        self.forgetful == Some(at) && !partitions().contains(&id)
+        !partitions().contains(&id) && (self.forgetful == Some(at) || self.predates_control_log(at, id))
     }
 
     /// An operator deletes a topic that has such partitions.
     pub(crate) fn delete_forgotten(&mut self) {
-        let (Some(at), Some(catalog)) = (self.forgetful, catalog(&self.hosts)) else { return };
-        let placements = catalog.topics().flat_map(|topic| topic.placements());
-        let mut here =
-            placements.filter(|(_, placement)| placement.replicas.iter().all(|it| it.0 == node(at)));
-        if here.any(|(id, _)| self.is_given_up(at, id) && self.probe(at, id).is_none()) {
+        let Some(catalog) = catalog(&self.hosts) else { return };
+        let mut placements = catalog.topics().flat_map(|topic| topic.placements());
+        let has_lost_partition = placements.any(|(id, placement)| {
+            let [(home, _)] = placement.replicas[..] else { return false };
+            let at = home.0 as usize - 1;
+            self.probe(at, id).is_none() && self.is_given_up(at, id)
+        });
+        if has_lost_partition {
             let request = Request::DeleteTopics { names: vec!["u".into()], validate_only: false };
             self.ask_control(Waiting::Other, request);
         }
