@@ -275,7 +275,13 @@ impl Recovered {
 
     /// A damaged log keeps its tail: until the meta log has recorded the doubt, nothing else shows that entries may be missing.
     fn clear_torn_tail(&mut self, meta: &PartitionMeta) -> Result<(), OpenError> {
-        if self.lost_end || self.needs_quarantine(meta) || !self.log.active.has_rest() {
+        if self.lost_end || self.needs_quarantine(meta) {
+            return Ok(());
+        }
+        if let Next::Ready(next) = &mut self.log.next {
+            next.clear(&*self.log.fs).map_err(OpenError::io(&next.path))?;
+        }
+        if !self.log.active.has_rest() {
             return Ok(());
         }
         let active = &mut self.log.active;

@@ -352,7 +352,7 @@ fn what_lies_in_a_prepared_segment_is_cleared_before_frames_are() {
     // The power failed after other blocks of the first frames were written, but not the block with the first header.
     rig.damage(2, SEGMENT_HEADER_BYTES, |bytes| bytes[FRAME_HEADER_BYTES..1000].fill(0xEE));
     rig.restart();
-    assert_eq!(written_end(&rig), SEGMENT_HEADER_BYTES + 1000);
+    assert_eq!(written_end(&rig), SEGMENT_HEADER_BYTES, "the start has cleared it");
     rig.append(&Script { index: 13, term: 6, offset: 6 }.batches(2));
     rig.settle();
     nothing_follows(&rig, 2);

@@ -326,6 +326,16 @@ fn a_prepared_segment_is_taken_again_and_an_unfinished_one_goes() {
 }
 
 #[test]
+fn a_start_clears_the_frames_after_a_missing_first_header() {
+    let (mut rig, _) = crashed(SMALL, 3, 2);
+    let first = rig.frames(2)[0].0;
+    rig.damage(2, first, |bytes| bytes[..FRAME_HEADER_BYTES].fill(0));
+    assert_eq!(rig.restart().last_index, Index(13));
+    let bytes = std::fs::read(rig.segment(2)).unwrap();
+    assert!(bytes[first as usize..].iter().all(|&byte| byte == 0));
+}
+
+#[test]
 fn a_torn_first_frame_leaves_the_segment_before_sealed() {
     let (mut rig, entries) = crashed(SMALL, 3, 1);
     let place = rig.frames(2)[0].0;

@@ -8,9 +8,10 @@ use caudal_broker_base::ids::{Index, Offset};
 
 use super::{Log, ProducersBefore};
 use crate::contents::Contents;
+use crate::limits::ZEROS_AHEAD_BYTES;
 use crate::segment::{Active, Loaded, SEGMENT_HEADER_BYTES, Sealed};
 use crate::shared::Segments;
-use crate::{EarlierProducers, Fatal, LogStart, OpenMode, footer, is_no_space, paths};
+use crate::{EarlierProducers, Fatal, Fs, LogStart, OpenMode, footer, is_no_space, paths};
 
 /// The segment after the active one.
 pub(crate) enum Next {
@@ -32,6 +33,29 @@ pub(crate) struct Prepared {
     pub(crate) allocated: u64,
     /// After this position the file contains only zeros.
     pub(crate) written_end: u64,
+}
+
+impl Prepared {
+    /// Writes zeros over the remains of a torn write. If the meta log is lost later, they would look like damaged entries.
+    /// If the disk is full, they stay until the segment is used.
+    pub(crate) fn clear(&mut self, fs: &dyn Fs) -> io::Result<()> {
+        if self.written_end <= SEGMENT_HEADER_BYTES {
+            return Ok(());
+        }
+        let file = fs.open(&self.path, OpenMode::ReadWrite)?;
+        let zeros = vec![0; ZEROS_AHEAD_BYTES];
+        // The last bytes are cleared first, because a start looks for remains right after the header.
+        while self.written_end > SEGMENT_HEADER_BYTES {
+            let length = (self.written_end - SEGMENT_HEADER_BYTES).min(zeros.len() as u64);
+            let from = self.written_end - length;
+            match file.write_at(&[io::IoSlice::new(&zeros[..length as usize])], from) {
+                Ok(()) => self.written_end = from,
+                Err(error) if is_no_space(&error) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        file.sync()
+    }
 }
 
 impl Next {
