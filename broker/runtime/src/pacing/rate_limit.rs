@@ -24,7 +24,9 @@ mod tests {
     #[test]
     fn what_can_wait_stays_below_its_bytes_a_second() {
         const LIMIT: u64 = 50 << 20;
-        let (mut rate, mut now, mut bytes) = (RateLimit::default(), 5_000, 0);
+        let mut rate = RateLimit::default();
+        let mut now = 5_000;
+        let mut bytes = 0;
         let (start, reads) = (now, [1 << 20, 3 << 20, 100, 1 << 20, 700_001]);
         for turn in 0..1000 {
             now += rate.wait_ms(now, LIMIT);
