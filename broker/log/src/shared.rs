@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering, fence};
 
 use arc_swap::ArcSwap;
 use caudal_broker_base::ids::{Index, Offset};
@@ -131,12 +131,16 @@ impl Shared {
     }
 
     pub(super) fn cuts(&self) -> u64 {
+        // A reader compares the counts before and after its reads. An acquiring load alone would let those reads happen later.
+        fence(Ordering::Acquire);
         self.cuts.load(Ordering::Acquire)
     }
 
     /// Notes a truncation: readers already see [`Shared::segments`] without these entries, and they will be overwritten next.
     pub(super) fn note_cut(&self) {
         self.cuts.fetch_add(1, Ordering::Release);
+        // A reader that sees the overwritten bytes must also see the new count.
+        fence(Ordering::Release);
     }
 
     fn loaded(&self) -> MutexGuard<'_, VecDeque<(u64, Cached<Loaded>)>> {

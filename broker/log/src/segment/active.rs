@@ -38,9 +38,10 @@ pub(crate) struct ActiveView {
 
 impl ActiveView {
     fn publish(&self, contents: &Contents) {
-        self.max_timestamp.store(contents.max_timestamp.unwrap_or(i64::MIN), Ordering::Relaxed);
-        self.last_index.store(contents.tip.index.0, Ordering::Relaxed);
-        self.next_offset.store(contents.tip.next_offset.0, Ordering::Relaxed);
+        // Some readers load one of these without `end`. Each must also publish what was written before it.
+        self.max_timestamp.store(contents.max_timestamp.unwrap_or(i64::MIN), Ordering::Release);
+        self.last_index.store(contents.tip.index.0, Ordering::Release);
+        self.next_offset.store(contents.tip.next_offset.0, Ordering::Release);
         // A reader that sees the new end also sees the bytes and numbers that belong to it.
         self.end.store(contents.end, Ordering::Release);
     }
@@ -52,17 +53,17 @@ impl ActiveView {
 
     /// The offset of the next record.
     pub(crate) fn next_offset(&self) -> Offset {
-        Offset(self.next_offset.load(Ordering::Relaxed))
+        Offset(self.next_offset.load(Ordering::Acquire))
     }
 
     /// The last entry.
     pub(crate) fn last_index(&self) -> Index {
-        Index(self.last_index.load(Ordering::Relaxed))
+        Index(self.last_index.load(Ordering::Acquire))
     }
 
     /// The largest timestamp of a record; `i64::MIN` if there are no records.
     pub(crate) fn max_timestamp(&self) -> i64 {
-        self.max_timestamp.load(Ordering::Relaxed)
+        self.max_timestamp.load(Ordering::Acquire)
     }
 }
 
