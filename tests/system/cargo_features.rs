@@ -126,7 +126,7 @@ fn on_another_system_the_brokers_build_names_the_container_image_and_the_sdk_is_
     let mut rustc = toolchain_command("rustc");
     rustc.arg(in_repository("broker/fs/build.rs")).arg("-o").arg(&script);
     Process::spawn(&mut rustc).finish().success().unwrap();
-    for (system, expected) in [("linux", 0), ("macos", 1), ("windows", 1)] {
+    for (system, expected) in [("linux", 0), ("macos", 0), ("windows", 1)] {
         let mut command = environment::command(&script);
         let output = Process::spawn(command.env("CARGO_CFG_TARGET_OS", system).stdout(Stdio::piped()))
             .finish()

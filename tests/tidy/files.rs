@@ -17,10 +17,9 @@ const UNFINISHED: &[&str] = &[
 
 /// The only files with `unsafe`, each with its reason.
 const UNSAFE: &[(&str, &str)] = &[
-    ("broker/fs/src/disk_fs/writeback.rs", "a system call that no dependency makes safe"),
     ("broker/fs/src/mmap.rs", "a file that is mapped can change"),
+    ("broker/fs/src/platform/linux.rs", "system calls that no dependency makes safe"),
     ("broker/runtime/src/host/memory.rs", "calls of the C library that no crate makes safe"),
-    ("broker/runtime/src/net/socket/round_trip.rs", "a socket option that no dependency offers"),
     ("broker/runtime/src/net/socket/tracking.rs", "it resets the sockets of a blocked thread"),
     ("tests/harness/counting.rs", "an allocator that counts"),
 ];

@@ -1,26 +1,26 @@
 //! The real file system.
 
 mod mirror;
+mod stale_cache;
 mod writeback;
 
 use std::fs;
 use std::io::{self, IoSlice};
-use std::num::NonZero;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{Advice, CWD, FallocateFlags, FlockOperation, IFlags, Mode, OFlags, RenameFlags, SeekFrom};
+use rustix::fs::{CWD, FlockOperation, RenameFlags};
 
 use self::mirror::MirroredFile;
 use self::writeback::Writeback;
 use super::mmap::FileMap;
-use super::{File, FileCache, Fs, Map, OpenMode};
+use super::{File, FileCache, Fs, Map, OpenMode, platform};
 
 /// The most slices that one `pwritev` takes on Linux.
 const SLICES_MAX: usize = 1024;
 
-/// The alignment of direct reads: a page. No disk asks for more.
+/// The alignment of direct reads. A page may be larger.
 const DIRECT_ALIGNMENT: usize = 4096;
 
 /// The largest direct read, in bytes.
@@ -120,9 +120,7 @@ fn with_descriptor<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
 /// full disk. btrfs then has no checksums for the file, but each frame has its own. Other file systems refuse this, and do not
 /// need it.
 fn write_in_place(file: &fs::File) {
-    if let Ok(flags) = rustix::fs::ioctl_getflags(file) {
-        let _ = rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW);
-    }
+    let _ = platform::disable_copy_on_write(file);
 }
 
 struct DiskFile {
@@ -156,15 +154,15 @@ impl File for DiskFile {
         let length = size.saturating_sub(position).min(length as u64) as usize;
         // If this fails, the cache may be the only place that has the bytes.
         if let Some(bytes) = self.read_direct(position, length)? {
-            let skipped = position % DIRECT_ALIGNMENT as u64;
-            let pages = (skipped + length as u64).next_multiple_of(DIRECT_ALIGNMENT as u64);
             let is_cached = bytes.len() as u64 == size && self.cache_agrees(&bytes);
-            if let Some(pages) = NonZero::new(pages).filter(|_| length > 0 && !is_cached) {
-                rustix::fs::fadvise(&self.file, position - skipped, Some(pages), Advice::DontNeed)?;
+            if length > 0 && !is_cached {
+                let start = position - position % DIRECT_ALIGNMENT as u64;
+                let end = (position + length as u64).next_multiple_of(DIRECT_ALIGNMENT as u64);
+                self.discard_cached(start..end)?;
             }
             return Ok((bytes, true));
         }
-        rustix::fs::fadvise(&self.file, 0, None, Advice::DontNeed)?;
+        let _ = platform::evict(&self.file, 0, None);
         // The kernel may ignore the advice, and nothing tells whether it did: the bytes count as unverified.
         let mut bytes = vec![0; length];
         let read = read_full(&self.file, &mut bytes, position)?;
@@ -174,6 +172,7 @@ impl File for DiskFile {
 
     fn sync(&self) -> io::Result<()> {
         self.writeback.reset();
+        // On macOS the standard library uses `F_FULLFSYNC`. A plain `fsync` would not flush the disk's cache there.
         self.file.sync_data().map_err(full)
     }
 
@@ -182,12 +181,12 @@ impl File for DiskFile {
         if length == 0 {
             return Ok(());
         }
-        let room = rustix::io::retry_on_intr(|| {
-            rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, length)
-        });
-        let room = match room {
-            Err(rustix::io::Errno::OPNOTSUPP) => self.write_zeros(before, length),
-            other => other.map_err(io::Error::from),
+        let room = match platform::allocate(&self.file, length) {
+            // No file can have a larger length, and zeros would fill the disk.
+            Err(error) if platform::is_unsupported(&error) && i64::try_from(length).is_ok() => {
+                self.write_zeros(before, length)
+            }
+            other => other,
         };
         if room.is_err() {
             // A part may have been taken. It is given back, so that a refusal changes nothing.
@@ -198,19 +197,16 @@ impl File for DiskFile {
 
     fn keep_room(&self) {
         let Ok(facts) = self.file.metadata() else { return };
-        let take = |flags| rustix::fs::fallocate(&self.file, flags, 0, facts.len()).is_ok();
         // Only XFS handles shared blocks here, and it fills holes too. If it has no space for that, a later write reports it.
-        let has_holes = !take(FallocateFlags::UNSHARE_RANGE) && facts.blocks() * BLOCK_BYTES < facts.len();
+        let has_holes =
+            platform::unshare(&self.file, facts.len()).is_err() && facts.blocks() * BLOCK_BYTES < facts.len();
         if has_holes {
-            let _ = take(FallocateFlags::empty());
+            let _ = platform::allocate(&self.file, facts.len());
         }
     }
 
     fn next_data(&self, position: u64) -> Option<u64> {
-        match rustix::fs::seek(&self.file, SeekFrom::Data(position)) {
-            Err(rustix::io::Errno::NXIO) => None,
-            found => Some(found.unwrap_or(position)),
-        }
+        platform::next_data(&self.file, position).unwrap_or(Some(position))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
@@ -283,11 +279,17 @@ impl DiskFile {
 
 /// Opens a file for reads past the cache; `None` if the file system refuses that.
 fn open_direct(path: &Path) -> io::Result<Option<fs::File>> {
-    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-    match rustix::fs::open(path, flags, Mode::empty()) {
-        Ok(direct) => Ok(Some(fs::File::from(direct))),
-        Err(rustix::io::Errno::NOENT) => Err(io::ErrorKind::NotFound.into()),
-        Err(_) => Ok(None),
+    match platform::open_direct(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Err(error),
+        opened => Ok(opened.ok()),
+    }
+}
+
+/// Some file systems reject the flag, and others the read.
+pub(crate) fn rejects_direct_reads(path: &Path) -> bool {
+    match platform::open_direct(path) {
+        Ok(direct) => matches!(read_aligned(0, 1, |pages, at| direct.read_at(pages, at)), Ok(None)),
+        Err(error) => platform::is_unsupported(&error),
     }
 }
 

@@ -8,8 +8,9 @@
 
 use std::ffi::{c_int, c_void};
 use std::fs;
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Read};
 use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use memmap2::{Advice, Mmap, MmapOptions};
 
-use super::{Map, mapped_files};
+use super::{Map, mapped_files, platform};
 
 /// Linux reads at least this much for one `MADV_WILLNEED`, unless a device's read-ahead was lowered.
 const ADVICE_BYTES_MIN: usize = 128 * 1024;
@@ -162,9 +163,9 @@ impl Map for FileMap {
         if length == 0 {
             return Ok(());
         }
-        match self.map.advise_range(Advice::PopulateRead, start, length) {
-            // Kernels before 5.14 do not know the advice.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.read_through(position, length),
+        let range = addresses(&self.whole[start..start + length]);
+        match platform::populate(page_start(range.start)..range.end) {
+            Err(error) if platform::is_unsupported(&error) => self.read_through(position, length),
             done => done,
         }
     }
@@ -235,13 +236,26 @@ impl EvictedPages {
     /// Waits until they are in memory again, or cannot be read.
     pub fn load(self) {
         for range in self.0 {
-            let start = page_start(range.start);
-            let first_page = std::ptr::without_provenance_mut(start);
-            let advice = rustix::mm::Advice::LinuxPopulateRead;
-            // SAFETY: the advice changes no content. If the slices are gone, it fails or loads other pages.
-            let _ = unsafe { rustix::mm::madvise(first_page, range.end - start, advice) };
+            let pages = page_start(range.start)..range.end;
+            if platform::populate(pages.clone()).is_err_and(|error| platform::is_unsupported(&error)) {
+                let _ = touch(pages);
+            }
         }
     }
+}
+
+/// Loads pages by making the kernel copy one byte of each to a pipe. This process must not read them, because they may have been
+/// unmapped, and their file may have been closed.
+fn touch(pages: Range<usize>) -> io::Result<()> {
+    let (mut reader, writer) = io::pipe()?;
+    for page in pages.step_by(rustix::param::page_size()) {
+        // SAFETY: only the kernel accesses the address, and it returns an error for an invalid one. The byte is discarded.
+        if unsafe { libc::write(writer.as_raw_fd(), std::ptr::without_provenance(page), 1) } != 1 {
+            return Err(io::Error::last_os_error());
+        }
+        reader.read_exact(&mut [0])?;
+    }
+    Ok(())
 }
 
 impl FileMap {
@@ -251,7 +265,11 @@ impl FileMap {
         let (mut at, end) = (position, position + length as u64);
         while at < end {
             let step = buffer.len().min((end - at) as usize);
-            self.file.read_exact_at(&mut buffer[..step], at)?;
+            self.file.read_exact_at(&mut buffer[..step], at).map_err(|error| match error.kind() {
+                // The error of `platform::populate` for a shortened file, which callers treat as damage.
+                io::ErrorKind::UnexpectedEof => rustix::io::Errno::FAULT.into(),
+                _ => error,
+            })?;
             at += step as u64;
         }
         Ok(())
@@ -297,6 +315,18 @@ mod tests {
     }
 
     #[test]
+    fn touching_loads_pages_and_survives_an_unmapped_address() {
+        const BYTES: usize = 16 << 20;
+        let file = file(&[]);
+        file.set_len(BYTES as u64).unwrap();
+        let map = FileMap::new(&file, BYTES as u64).unwrap();
+        assert_eq!(map.uncached_bytes(0, BYTES), BYTES);
+        touch(addresses(&map.whole)).unwrap();
+        assert_eq!(map.uncached_bytes(0, BYTES), 0);
+        assert_eq!(touch(1..2).unwrap_err().raw_os_error(), Some(libc::EFAULT));
+    }
+
+    #[test]
     fn only_pages_that_were_written_or_loaded_are_cached() {
         const MIB: usize = 1024 * 1024;
         // The cache has no pages for a hole until it is read.
@@ -317,7 +347,7 @@ mod tests {
         map.populate(100, 0).unwrap();
         assert!(map.populate(8192, 4096).is_err());
         assert!(map.populate(1 << 20, 1).is_err());
-        assert!(map.read_through(4000, 200).is_err());
+        assert_eq!(map.read_through(4000, 200).unwrap_err().raw_os_error(), Some(libc::EFAULT));
         map.read_through(10, 4086).unwrap();
     }
 }

@@ -8,6 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use caudal_broker_base::ids::NodeId;
+use caudal_broker_fs::Probe;
 use uuid::Uuid;
 
 use super::{Fatal, is_no_space, paths};
@@ -35,6 +36,18 @@ pub enum FolderError {
         root: PathBuf,
         /// The system's error.
         source: io::Error,
+    },
+    /// The file system lacks a feature that the log needs.
+    #[error("the file system of the data directory {} (type {file_system}) does not support {}: set data.dir to a \
+         local file system such as ext4 or XFS; in a container, use a volume instead of a directory shared with the \
+         host", root.display(), missing.join(" or "))]
+    Unsupported {
+        /// The directory.
+        root: PathBuf,
+        /// The type of its file system.
+        file_system: String,
+        /// The features, each with the system's error.
+        missing: Vec<String>,
     },
     /// The folder holds other files.
     #[error(
@@ -119,6 +132,7 @@ impl Folder {
             nothing_in_it(root)?;
         }
         let (lock_file, lock) = lock(root)?;
+        check_file_system(root)?;
         // Another broker may have set it up before this one got the lock.
         let identity = match Identity::read(root)? {
             Some(identity) => {
@@ -245,12 +259,42 @@ fn make(root: &Path) -> Result<(), FolderError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(not_writable)?;
             let above = root.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
-            sync(above)?;
+            if let Err(error) = sync(above) {
+                // The probe has the better message if directories cannot be synced at all.
+                check_file_system(root)?;
+                return Err(error);
+            }
         }
         Err(source) => return Err(not_writable(source)),
     }
     let access = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK | rustix::fs::Access::READ_OK;
     rustix::fs::access(root, access).map_err(|errno| not_writable(errno.into()))
+}
+
+/// Rejects a file system on which the broker cannot run, and warns about one that weakens its guarantees.
+fn check_file_system(root: &Path) -> Result<(), FolderError> {
+    let probe = Probe::run(root, &paths::lock_path(root));
+    if !probe.missing.is_empty() {
+        let Probe { file_system, missing, .. } = probe;
+        return Err(FolderError::Unsupported { root: root.to_owned(), file_system, missing });
+    }
+    let warn = |problem: &str| {
+        tracing::warn!(
+            "the file system of the data directory {} (type {}) {problem}: in production, set data.dir to a local \
+             file system such as ext4 or XFS",
+            root.display(),
+            probe.file_system
+        );
+    };
+    if probe.is_nfs() {
+        warn("is NFS, where an outage can lose the directory's lock or acknowledged records");
+    }
+    if probe.lacks_direct_reads {
+        warn(
+            "does not support O_DIRECT, so after a failed sync the broker cannot verify what reached the disk",
+        );
+    }
+    Ok(())
 }
 
 fn nothing_in_it(root: &Path) -> Result<(), FolderError> {

@@ -270,6 +270,12 @@ pub(super) fn sync_anew(file: &dyn File) -> io::Result<()> {
 /// error is an error of the call.
 pub(super) fn is_bad_sector(error: &io::Error) -> bool {
     use rustix::io::Errno;
-    let bad = [Errno::IO, Errno::FAULT, Errno::HWPOISON].map(Errno::raw_os_error);
+    let bad = [
+        Errno::IO,
+        Errno::FAULT,
+        #[cfg(target_os = "linux")]
+        Errno::HWPOISON,
+    ]
+    .map(Errno::raw_os_error);
     error.raw_os_error().is_some_and(|code| bad.contains(&code))
 }

@@ -8,10 +8,11 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
-use rustix::fd::{AsFd, BorrowedFd};
-use rustix::fs::{AtFlags, CWD, StatxFlags};
+use rustix::fd::AsFd;
+use rustix::fs::CWD;
 
 use super::DiskFile;
+use crate::platform::inode;
 use crate::{File, Location, Map, OpenMode};
 
 /// How many bytes are copied at a time.
@@ -130,11 +131,4 @@ impl File for MirroredFile {
 fn id_of(file: &DiskFile) -> Option<FileId> {
     let by_fstat = |_| file.file.metadata().map(|it| (it.dev(), it.ino()));
     inode(file.file.as_fd(), Path::new("")).or_else(by_fstat).ok()
-}
-
-/// Asks for the inode number only: once a file's times have been read, Linux updates them precisely at the next write, which
-/// costs a journal entry. Some sandboxes lack this system call.
-fn inode(from: BorrowedFd<'_>, path: &Path) -> io::Result<FileId> {
-    let found = rustix::fs::statx(from, path, AtFlags::EMPTY_PATH, StatxFlags::INO)?;
-    Ok((rustix::fs::makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino))
 }

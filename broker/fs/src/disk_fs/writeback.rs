@@ -1,7 +1,6 @@
 //! Starts writing a file to disk before its sync is due, so that the sync has little left to wait for.
 //!
 //! This is only a hint. It does not wait for the disk, so a write error is still reported to the next sync.
-#![expect(unsafe_code, reason = "rustix has no sync_file_range")]
 
 use std::fs;
 use std::os::fd::AsRawFd;
@@ -35,8 +34,7 @@ static HINTS: LazyLock<SyncSender<Weak<fs::File>>> = LazyLock::new(|| {
     // Without the thread, the channel is closed.
     let _ = std::thread::Builder::new().name("writeback".to_owned()).spawn(move || {
         for file in files.iter().filter_map(|file| file.upgrade()) {
-            // SAFETY: the descriptor is open, and the call accesses no memory.
-            unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+            let _ = crate::platform::start_writeback(&file);
         }
     });
     hints

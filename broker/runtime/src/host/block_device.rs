@@ -1,6 +1,5 @@
 //! The kernel's statistics of the device that holds the data directory. Reading them does not wait for the device.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{major, minor};
@@ -15,7 +14,7 @@ pub struct BlockDevice {
 impl BlockDevice {
     /// `None` if the file system has no single device, as with btrfs, ZFS and overlayfs, or if `/sys` is not mounted.
     pub fn of(directory: &Path) -> Option<BlockDevice> {
-        let number = directory.metadata().ok()?.dev();
+        let number = rustix::fs::stat(directory).ok()?.st_dev;
         let statistics = PathBuf::from(format!("/sys/dev/block/{}:{}/stat", major(number), minor(number)));
         statistics.exists().then_some(BlockDevice { statistics })
     }

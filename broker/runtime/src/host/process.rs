@@ -1,4 +1,4 @@
-//! Reads what the system knows of this process, and of the disk of its data folder. Linux only, like the broker.
+//! Reads what the system knows of this process, and of the disk of its data folder.
 
 use std::path::Path;
 

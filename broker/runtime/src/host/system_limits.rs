@@ -15,9 +15,11 @@ const CONNECTIONS_FEW: usize = 1000;
 /// Raises the limit of open files as far as this process may. Returns the limit.
 pub fn raise_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum
+    // Only macOS has no hard limit, and it may reject a soft limit above its `OPEN_MAX`.
+    let wanted = limit.maximum.unwrap_or(10_240);
+    if files() < wanted
         && let Err(error) =
-            setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
+            setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum })
     {
         tracing::warn!("cannot raise the open file limit above {}: {error}", files());
     }

@@ -1,8 +1,10 @@
 //! Socket options of connections between brokers.
 
 use std::io;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
+use caudal_broker_fs::platform;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
@@ -18,7 +20,8 @@ const KEEPALIVE_PROBES: u32 = 3;
 /// queued data for minutes after the network works again.
 pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    sockopt::set_tcp_user_timeout(stream, PEER_UNACKED_MS)?;
+    // Without this option, a broken connection only takes longer to fail.
+    let _ = platform::set_unacknowledged_timeout(stream.as_fd(), PEER_UNACKED_MS);
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
     sockopt::set_tcp_keepintvl(stream, KEEPALIVE)?;

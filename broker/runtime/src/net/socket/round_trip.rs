@@ -1,26 +1,14 @@
 //! The round-trip time of a connection, as the kernel has measured it.
-#![expect(unsafe_code, reason = "no dependency offers `TCP_INFO`")]
 
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
 
 /// The smoothed round-trip time. The handshake provides its first sample.
 pub(crate) fn round_trip(tcp: &TcpStream) -> io::Result<Duration> {
-    // SAFETY: the struct has only integers, for which zero is valid.
-    let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
-    let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
-    let socket = tcp.as_raw_fd();
-    let buffer = (&raw mut info).cast();
-    // SAFETY: the socket is open, and the kernel writes at most `length` bytes to the buffer.
-    let result =
-        unsafe { libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, buffer, &raw mut length) };
-    if result != 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(Duration::from_micros(info.tcpi_rtt.into()))
+    caudal_broker_fs::platform::round_trip_micros(tcp.as_fd()).map(Duration::from_micros)
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ fn reject_queued(listener: BorrowedFd<'_>) {
 /// Ends a connection without closing its descriptor. Errors are ignored, because the connection may have ended already.
 fn reset(connection: BorrowedFd<'_>) {
     // On Linux this also discards unread requests, which would otherwise run long after their clients have retried elsewhere.
-    let _ = rustix::net::connect_unspec(connection);
+    let _ = caudal_broker_fs::platform::disconnect(connection);
     let _ = SockRef::from(&connection).shutdown(Shutdown::Both);
 }
 

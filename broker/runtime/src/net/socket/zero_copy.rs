@@ -1,10 +1,10 @@
 //! Sends large stored batches with `sendfile`. The reader has verified the same pages through their map.
 
 use std::io::{ErrorKind, IoSlice};
+use std::os::fd::AsFd;
 use std::task::{Context, Poll, ready};
 
-use caudal_broker_fs::mapped_file;
-use socket2::SockRef;
+use caudal_broker_fs::{mapped_file, platform};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -18,19 +18,18 @@ pub(super) fn poll_write(
     slices: &[IoSlice<'_>],
 ) -> Poll<Option<usize>> {
     let mut large = slices.iter().enumerate().filter(|(_, slice)| slice.len() >= ZERO_COPY_BYTES_MIN);
-    let Some((index, (file, mut position))) =
-        large.find_map(|(index, slice)| Some((index, mapped_file(slice)?)))
+    let Some((index, (file, position))) = large.find_map(|(index, slice)| Some((index, mapped_file(slice)?)))
     else {
         return Poll::Ready(None);
     };
     let before = &slices[..index];
-    let mut write = || match before.iter().all(|slice| slice.is_empty()) {
-        true => Ok(rustix::fs::sendfile(tcp, &file, Some(&mut position), slices[index].len())?),
+    let write = || match before.iter().all(|slice| slice.is_empty()) {
+        true => platform::send_file(tcp.as_fd(), &file, position, slices[index].len()),
         // Headers share a packet with their batch.
-        false => SockRef::from(tcp).send_vectored_with_flags(before, libc::MSG_MORE),
+        false => platform::send_more(tcp.as_fd(), before),
     };
     while ready!(tcp.poll_write_ready(cx)).is_ok() {
-        match tcp.try_io(Interest::WRITABLE, &mut write) {
+        match tcp.try_io(Interest::WRITABLE, write) {
             Ok(written @ 1..) => return Poll::Ready(Some(written)),
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             _ => break,
