@@ -50,7 +50,7 @@ use crate::runtime::disk::readers::Readers;
 use crate::runtime::disk::scrub::Scrubber;
 use crate::runtime::disk::{data_format, open_files, usage_report};
 use crate::runtime::health::{clock_watch, deleted_files, disk_space, rebuild_note, remote_health};
-use crate::runtime::host::memory;
+use crate::runtime::host::{executor, memory};
 use crate::runtime::lifecycle::{Failure, Lifecycle, Phase};
 use crate::runtime::mail::mailbox::Mailbox;
 use crate::runtime::meters::Meters;
@@ -162,7 +162,7 @@ pub enum ServeError {
     )]
     FewFiles { files: u64, logs: u64, advised: u64 },
     /// The system cannot start a thread, or the runtime of one.
-    #[error("cannot start a thread: {0}")]
+    #[error("cannot start a thread: {0}{advice}", advice = thread_advice(.0))]
     Thread(io::Error),
     /// The cluster does not want this broker.
     #[error(transparent)]
@@ -186,6 +186,13 @@ pub enum ServeError {
          start"
     )]
     Panicked { thread: String },
+}
+
+fn thread_advice(error: &io::Error) -> &'static str {
+    if error.kind() != io::ErrorKind::WouldBlock {
+        return "";
+    }
+    "; raise the thread limit (ulimit -u, TasksMax, or the container's pids limit), or set shards to a lower value"
 }
 
 impl From<Failure> for ServeError {
@@ -227,7 +234,7 @@ fn run_boxed(
     let (peer, peer_listener) = bind_peer(&config)?;
     let (grpc, endpoints) = (ports.grpc(), ports.advertised());
     let kafka_address = endpoints.get(kafka::PROTOCOL.name).map(|addresses| addresses.join(","));
-    let (waiting, clock) = (runtime().map_err(ServeError::Thread)?, Clock::start());
+    let (waiting, clock) = (executor::build().map_err(ServeError::Thread)?, Clock::start());
     let (uuid, oidc) = (folder.identity().node_uuid, OidcKeys::open(&config)?);
     let webhooks = Arc::new(Webhooks::open(&config)?);
     let renewal = open_tls(&config, &folder, clock)?;
@@ -328,11 +335,6 @@ fn answer_brokers(
         life,
     );
     Ok((questions, thread.map_err(ServeError::Thread)?))
-}
-
-/// The runtime of the thread that starts and stops the broker.
-fn runtime() -> io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
 fn about(

@@ -13,6 +13,7 @@ pub use caudal_broker_node::Now;
 pub use caudal_broker_runtime::clock::Clock;
 pub use caudal_broker_runtime::clock::alarm::Alarm;
 pub use caudal_broker_runtime::host::background::{ReplayThread, is_replay_thread};
+pub use caudal_broker_runtime::host::executor;
 use caudal_broker_runtime::lifecycle::Lifecycle;
 pub use caudal_broker_runtime::meters::kafka::ConnectedClient;
 pub use caudal_broker_runtime::meters::requests::{Method, OK, OTHER};

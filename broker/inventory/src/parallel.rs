@@ -25,7 +25,11 @@ pub(crate) fn map<T: Sync, R: Send, E: Display>(
     };
     thread::scope(|scope| {
         let shares = items.chunks(items.len().div_ceil(REQUESTS_MAX).max(1));
-        let threads: Vec<_> = shares.map(|share| scope.spawn(move || run(share))).collect();
+        let mut threads = Vec::new();
+        for share in shares {
+            let started = thread::Builder::new().spawn_scoped(scope, move || run(share));
+            threads.push(started.map_err(|error| format!("cannot start a thread: {error}"))?);
+        }
         let mut results = Vec::with_capacity(items.len());
         for thread in threads {
             results.extend(thread.join().unwrap_or_else(|panic| resume_unwind(panic))?);

@@ -2,6 +2,7 @@
 
 pub mod background;
 pub mod block_device;
+pub mod executor;
 pub mod memory;
 pub mod process;
 pub mod system_limits;

@@ -240,7 +240,7 @@ impl Broker {
 
 impl ShardThread {
     fn start(self) -> io::Result<JoinHandle<()>> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::runtime::host::executor::build()?;
         let name = format!("shard-{}", self.id);
         std::thread::Builder::new().name(name).spawn(move || runtime.block_on(self.run()))
     }

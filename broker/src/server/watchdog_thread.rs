@@ -8,11 +8,12 @@ use std::thread::JoinHandle;
 use super::Broker;
 use crate::runtime::health::{demotion, watchdog};
 use crate::runtime::host::block_device::BlockDevice;
+use crate::runtime::host::executor;
 use crate::runtime::lifecycle::Phase;
 
 /// The thread works while the broker serves clients, and exits when the broker begins to shut down.
 pub(super) fn start(broker: &Broker) -> io::Result<JoinHandle<()>> {
-    let runtime = super::runtime()?;
+    let runtime = executor::build()?;
     let life = Arc::clone(&broker.life);
     let views = Arc::clone(&broker.views);
     let transport = Arc::clone(&broker.transport);

@@ -21,7 +21,7 @@ impl RuntimeThread {
         monitor: &Monitor,
         work: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<RuntimeThread> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = caudal_broker_api::listener::executor::build()?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         let needed = monitor.needs(&format!("the {name} thread"));
         let thread = std::thread::Builder::new().name(name.to_lowercase()).spawn(move || {

@@ -76,7 +76,7 @@ impl Push {
         }
         let stopping = context.stopping();
         let started = std::thread::Builder::new().name("pubsub-push".to_owned()).spawn(move || {
-            match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            match caudal_broker_api::listener::executor::build() {
                 Ok(runtime) => {
                     runtime.block_on(self.supervise(context.for_own_thread()));
                     runtime.shutdown_background();

@@ -105,7 +105,7 @@ pub fn start(
     let (jobs, job_thread) = job_thread::start(&disk, context.clone())?;
     let journaling = Journaling::start(&disk, permit, &context.life)?;
     let rounds = Arc::new(RoundQueue::new(done.len()));
-    let syncs = SyncThreads::new(context.clone());
+    let syncs = SyncThreads::start(context.clone())?;
     let queues =
         DiskQueues(Arc::new(Queues { rounds: Arc::clone(&rounds), syncs: Arc::clone(&syncs), jobs }));
     let mut state =

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::process::{getpid, getpriority_process, setpriority_process};
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -90,7 +90,7 @@ impl Thread {
         let (started, handle) = std::sync::mpsc::sync_channel(1);
         // The thread builds its own runtime: if it cannot be started, the caller must not drop one inside its own.
         std::thread::Builder::new().name(format!("replay-{number}")).spawn(move || {
-            let runtime = Builder::new_current_thread().enable_all().build();
+            let runtime = super::executor::build();
             let _ = started.send(runtime.as_ref().map(|it| it.handle().clone()).map_err(io::Error::kind));
             lower_priority();
             IS_REPLAY_THREAD.set(true);

@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::ShardId;
-use caudal_broker_log::Fatal;
 use caudal_broker_shard::{DirectSync, SyncPriority};
 use parking_lot::{Condvar, Mutex};
 
@@ -51,9 +50,12 @@ impl State {
 }
 
 impl SyncThreads {
-    pub(super) fn new(context: Context) -> Arc<SyncThreads> {
-        let state = State { window_bytes: *WRITE_WINDOW_BYTES.end(), ..State::default() };
-        Arc::new(SyncThreads { state: Mutex::new(state), has_work: Condvar::new(), context })
+    /// Starts the first thread, because the system may allow none later.
+    pub(super) fn start(context: Context) -> io::Result<Arc<SyncThreads>> {
+        let state = State { window_bytes: *WRITE_WINDOW_BYTES.end(), threads: 1, ..State::default() };
+        let threads = Arc::new(SyncThreads { state: Mutex::new(state), has_work: Condvar::new(), context });
+        threads.start_thread(0)?;
+        Ok(threads)
     }
 
     pub(super) fn submit(self: &Arc<Self>, shard: ShardId, syncs: Vec<DirectSync>) {
@@ -92,13 +94,9 @@ impl SyncThreads {
         if state.running < state.threads {
             // Without a sleeping thread, one is about to look at the queue.
             self.has_work.notify_one();
-        } else if state.threads < DIRECT_SYNCS_MAX {
-            match self.start_thread(state.threads) {
-                Ok(()) => state.threads += 1,
-                // The existing threads get to it later.
-                Err(_) if state.threads > 0 => {}
-                Err(source) => self.context.life.fail(Fatal::new("start", "a sync thread", source)),
-            }
+        } else if state.threads < DIRECT_SYNCS_MAX && self.start_thread(state.threads).is_ok() {
+            // Without a new thread, the existing ones get to it later.
+            state.threads += 1;
         }
     }
 

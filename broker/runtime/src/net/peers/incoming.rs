@@ -52,7 +52,7 @@ impl PeerThread {
         questions: Arc<dyn Questions>,
         life: &Arc<Lifecycle>,
     ) -> io::Result<PeerThread> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::host::executor::build()?;
         let (stop, stopped) = oneshot::channel();
         let needed = life.needs("the peers thread");
         let life = Arc::clone(life);
