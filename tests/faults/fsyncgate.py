@@ -1,6 +1,6 @@
 """Lets the write-back of a broker's disk fail for real, then restarts it: nothing that was acknowledged may be lost.
 
-usage: python3 -m tests.faults.fsyncgate CAUDAL CHECK_HISTORY
+usage: python3 -m tests.faults.fsyncgate CAUDAL CHECK_HISTORY [PREFIX_OF_THE_BROKERS_COMMAND…]
 
 Most free blocks of the broker's ext4 have no memory behind them (a loop device over a file with holes, on a tmpfs that
 is full): at some point the kernel cannot write pages back, and a sync fails. From then on those pages are clean in the cache, are not on the disk,
@@ -63,7 +63,7 @@ def main():
     with tempfile.TemporaryDirectory(prefix="caudal-fsyncgate-") as folder:
         history = clients.History(os.path.join(folder, "history"))
         with image.Image(IMAGE, backed_mebibytes=BACKED) as disk:
-            broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
+            broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"), wrap=sys.argv[3:])
             try:
                 broker.start()
                 broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
