@@ -166,11 +166,16 @@ impl DiskThread {
         let has_only_writes = rounds.iter().all(Round::has_only_writes);
         let syncs_segments =
             self.disk.journal_stats().is_none() && rounds.iter().any(|round| !round.sync.is_empty());
+        let bytes: u64 = rounds.iter().flat_map(|round| &round.sync).map(|file| file.bytes).sum();
         let budget = self.window.journal_bytes();
         let begun = clock.micros();
         let results = meters.disk_progress.during(|| self.disk.commit(rounds, budget))?;
         let ended = clock.micros();
         meters.rounds.observe(ended - begun);
+
+        // Direct syncs count what the journal has declined.
+        let declined: u64 = results.iter().flat_map(|result| &result.declined).map(|file| file.bytes).sum();
+        meters.disk_budget.note_written(bytes.saturating_sub(declined));
 
         let has_journaled = results.iter().any(|result| !result.journaled.is_empty());
         let has_declined = results.iter().any(|result| !result.declined.is_empty());

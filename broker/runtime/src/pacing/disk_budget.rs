@@ -3,6 +3,7 @@
 //! A reader first finds the blocks that the page cache lacks. *Loader* threads read those when the budget allows, and the
 //! reader then finds them in the cache. So a cached read is never charged, and no shared thread waits for the budget.
 
+mod backlogs;
 mod controller;
 pub(crate) mod saturation;
 mod schedule;
@@ -11,6 +12,7 @@ mod tests;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use caudal_broker_log::{Loader, Uncached};
@@ -107,6 +109,8 @@ pub struct DiskBudget {
     clock: Clock,
     state: Mutex<State>,
     has_work: Condvar,
+    /// Written bytes that the schedule has not counted yet.
+    written_bytes: AtomicU64,
 }
 
 #[derive(Default)]
@@ -126,7 +130,12 @@ impl Loading {
 
 impl Default for DiskBudget {
     fn default() -> DiskBudget {
-        DiskBudget { clock: Clock::start(), state: Mutex::default(), has_work: Condvar::new() }
+        DiskBudget {
+            clock: Clock::start(),
+            state: Mutex::default(),
+            has_work: Condvar::new(),
+            written_bytes: AtomicU64::new(0),
+        }
     }
 }
 
@@ -137,6 +146,11 @@ impl fmt::Debug for DiskBudget {
 }
 
 impl DiskBudget {
+    /// Called with the size of the records that a round has made durable.
+    pub fn note_written(&self, bytes: u64) {
+        self.written_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     /// Called after each round of the disk thread.
     pub fn note_round(&self, duration_us: u64) {
         self.note_sync(SyncKind::Round, duration_us);
@@ -144,13 +158,16 @@ impl DiskBudget {
 
     /// Called after a sync outside the rounds that producers wait for. `bytes` is about how much it had to write.
     pub fn note_direct_sync(&self, bytes: u64, duration_us: u64) {
+        self.note_written(bytes);
         self.note_sync(SyncKind::Direct(bytes.max(1).ilog2()), duration_us);
     }
 
     fn note_sync(&self, kind: SyncKind, duration_us: u64) {
         // A producer must not wait for a thread with a lower priority, and one measurement does not matter.
         if let Some(mut state) = self.state.try_lock() {
-            state.schedule.controller.note_sync(self.clock.micros(), kind, duration_us);
+            let now_us = self.clock.micros();
+            state.schedule.controller.note_sync(now_us, kind, duration_us);
+            state.schedule.note_written(now_us, self.written_bytes.swap(0, Ordering::Relaxed));
         }
     }
 

@@ -95,6 +95,8 @@ struct Window {
     suspect_throughput: Option<u64>,
     met_rate: bool,
     met_depth: bool,
+    /// Whether a backlog was read beyond the rate. Even a pause then shows no baselines.
+    exceeded_rate: bool,
     /// Whether the rate has delayed work other than the scrub.
     delayed_work: bool,
     /// How much of the window has been counted as saturated.
@@ -177,6 +179,11 @@ impl Controller {
         self.window.delayed_work |= !is_only_scrub;
     }
 
+    /// Work that is falling behind the producers has begun despite the rate.
+    pub(super) fn note_rate_exceeded(&mut self) {
+        self.window.exceeded_rate = true;
+    }
+
     /// Work waits because of the depth.
     pub(super) fn note_depth_met(&mut self) {
         self.window.met_depth = true;
@@ -228,7 +235,7 @@ impl Controller {
         let is_draining = window.suspect_throughput.is_some()
             && window.earlier_sync_us >= BACKLOG_US
             && window.last_sync_us < window.earlier_sync_us;
-        let is_slow = self.judge(window.syncs, is_quiet && !is_draining);
+        let is_slow = self.judge(window.syncs, is_quiet && !is_draining && !window.exceeded_rate);
         if is_quiet && !(is_slow && is_draining) {
             self.baselines_at_us = now_us;
             self.noise_percent = (15 * self.noise_percent + 100 * u64::from(is_slow)) / 16;

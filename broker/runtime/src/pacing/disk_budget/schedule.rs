@@ -8,6 +8,7 @@ use std::sync::Arc;
 use caudal_broker_log::UncachedBlock;
 use tokio::sync::mpsc;
 
+use super::backlogs::Backlogs;
 use super::controller::Controller;
 use super::{Class, ClassStats};
 use crate::limits::LOAD_BLOCK_BYTES;
@@ -67,6 +68,7 @@ pub(super) enum Next {
 #[derive(Default)]
 pub(super) struct Schedule {
     pub(super) controller: Controller,
+    backlogs: Backlogs,
     jobs: BTreeMap<Key, Job>,
     queues: [Queue; Class::ALL.len()],
     /// The pass of the latest job. A class that was idle continues from here.
@@ -120,6 +122,11 @@ impl Schedule {
         }
     }
 
+    /// Records of this size have been synced.
+    pub(super) fn note_written(&mut self, now_us: u64, bytes: u64) {
+        self.backlogs.note_written(now_us, bytes, self.falling_behind().is_some());
+    }
+
     pub(super) fn next(&mut self, now_us: u64) -> Next {
         self.drop_obsolete(now_us);
         let rate = self.controller.limit(now_us).rate;
@@ -129,15 +136,19 @@ impl Schedule {
             return Next::Nothing;
         }
 
-        // Urgent work that goes before its turn is not charged, or it would leave nothing for the other classes.
+        // Work that goes before its turn is not charged, or it would leave nothing for the other classes.
         let Some(rate) = rate.filter(|_| self.credit_bytes < 0) else {
             return self.start(now_us, in_turn, true);
         };
         let is_only_scrub = Class::ALL.iter().all(|class| *class == Class::Scrub || self.is_empty(*class));
         self.controller.note_rate_met(is_only_scrub);
-        match self.urgent() {
-            Some(class) => self.start(now_us, class, false),
-            None => Next::WaitUs((self.credit_bytes.unsigned_abs() * 1_000_000).div_ceil(rate)),
+        if let Some(class) = self.urgent() {
+            self.start(now_us, class, false)
+        } else if let Some(class) = self.falling_behind() {
+            self.controller.note_rate_exceeded();
+            self.start(now_us, class, false)
+        } else {
+            Next::WaitUs((self.credit_bytes.unsigned_abs() * 1_000_000).div_ceil(rate))
         }
     }
 
@@ -185,6 +196,11 @@ impl Schedule {
         Class::ALL.into_iter().find(|class| class.is_urgent() && self.has_backlog(*class))
     }
 
+    /// A class that has work, and has read too little to gain on the producers.
+    pub(super) fn falling_behind(&self) -> Option<Class> {
+        self.backlogs.behind().find(|class| !self.is_empty(*class))
+    }
+
     fn depth(&self, now_us: u64) -> usize {
         let depth = self.controller.limit(now_us).depth;
         if self.urgent().is_some() { depth.max(URGENT_DEPTH) } else { depth }
@@ -228,6 +244,7 @@ impl Schedule {
         queue.note_wait(now_us);
         queue.stats.bytes += job.bytes;
         self.controller.note_work(job.bytes);
+        self.backlogs.note_work(class, job.bytes);
         if is_charged {
             self.credit_bytes -= job.bytes as i64;
             self.pass = self.pass.max(queue.pass);

@@ -117,6 +117,7 @@ impl World {
         let kind = if producers.is_direct { SyncKind::Direct(bytes.max(1).ilog2()) } else { SyncKind::Round };
         if bytes > 0 {
             self.schedule.controller.note_sync(self.now_us, kind, end_us - start_us);
+            self.schedule.note_written(self.now_us, bytes);
         }
         let bytes =
             ((end_us - start_us) * producers.bytes_per_second / SECOND).clamp(1, producers.sync_bytes_max);
@@ -210,6 +211,43 @@ fn without_bursts_a_sync_waits_for_about_one_block() {
     let block_us = LOAD_BLOCK_BYTES * SECOND / NO_BURSTS.bytes_per_second;
     assert!(beside.sync_p99_us <= alone.sync_p99_us + 3 * block_us / 2, "{} µs", beside.sync_p99_us);
     assert!(beside.rate(Class::Replay) >= 30 * MB, "{} B/s", beside.rate(Class::Replay));
+}
+
+#[test]
+fn a_backlog_shrinks_whenever_the_volume_allows_it() {
+    let mut growing = Vec::new();
+    for (burst_us, noise_percent) in [(0, 0), (0, 50), (5_000, 15), (50_000, 0), (50_000, 50)] {
+        for classes in [
+            &[Class::Replay][..],
+            &[Class::Upload],
+            &[Class::CatchUp],
+            &[Class::Replay, Class::Compaction, Class::Scrub],
+        ] {
+            let volume = Volume { bytes_per_second: 30 * MB, burst_us, ..GP3 };
+            let mut world = World::new(volume, Producers::at(11 * MB));
+            world.noise_percent = noise_percent;
+            let outcome = world.run(30, classes);
+            if outcome.rate(classes[0]) < 13 * MB {
+                growing.push((burst_us, noise_percent, classes, outcome.rate(classes[0])));
+            }
+        }
+    }
+    assert_eq!(growing, []);
+}
+
+#[test]
+fn a_backlog_yields_while_it_cannot_shrink_and_shrinks_again_afterwards() {
+    let volume = Volume { bytes_per_second: 30 * MB, ..NO_BURSTS };
+    for (volume_megabytes, written_megabytes, seconds) in [(30, 11, 2), (50, 18, 60)] {
+        let mut world = World::new(volume, Producers::at(18 * MB));
+        world.run(10, &[Class::Replay]);
+        assert_eq!(world.schedule.falling_behind(), None);
+        world.volume.bytes_per_second = volume_megabytes * MB;
+        world.producers = Producers::at(written_megabytes * MB);
+        world.run(seconds, &[Class::Replay]);
+        let rate = world.run(10, &[Class::Replay]).rate(Class::Replay);
+        assert!(rate > written_megabytes * MB, "{volume_megabytes}: {rate} B/s");
+    }
 }
 
 #[test]
