@@ -1,7 +1,10 @@
-//! Confirms that this broker's catalog has every change that was committed before a shard asked.
+//! Confirms that this broker's catalog has every change of a topic that was committed before a shard asked.
 //!
 //! This is Raft's read index: a majority confirms the controller's leadership, and the broker waits until it has applied the
 //! controller's commit index. It needs no clock and writes nothing, so it works when all disks are full.
+//!
+//! If that takes long, the broker also asks its peers. A peer *relays*: it confirms its own catalog with a later request, and
+//! responds with the index of the last change of a topic. A broker that is cut from the controller could not reach the commit index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,21 +20,28 @@ use crate::shard_message::ShardMessage;
 #[derive(Default)]
 pub(crate) struct Confirmations {
     outstanding: Option<Request>,
-    /// Shards that asked after the outstanding request was first sent.
-    waiting: BTreeSet<ShardId>,
+    /// Those that asked after the outstanding request was first sent.
+    waiting: Waiters,
     /// On the controller: each broker's last request, while it waits for a majority.
     received: BTreeMap<NodeId, Received>,
     /// Counts both kinds of requests.
     serial: u64,
 }
 
+#[derive(Default)]
+struct Waiters {
+    shards: BTreeSet<ShardId>,
+    /// The brokers for which this one relays, each with the id of its last request.
+    peers: BTreeMap<NodeId, u64>,
+}
+
 struct Request {
     id: u64,
-    shards: BTreeSet<ShardId>,
+    waiters: Waiters,
     began_tick: u64,
     /// When to send it again.
     due_tick: u64,
-    /// The controller's response.
+    /// The lowest response. Each one suffices.
     commit: Option<Index>,
 }
 
@@ -41,15 +51,24 @@ struct Received {
     ticket: Ticket,
 }
 
+impl Confirmations {
+    fn has_waiting_shard(&self) -> bool {
+        !self.waiting.shards.is_empty()
+            || self.outstanding.as_ref().is_some_and(|it| !it.waiters.shards.is_empty())
+    }
+}
+
 impl Node {
     pub(crate) fn request_confirmation(&mut self, now: Now, shard: ShardId) {
-        self.confirmations.waiting.insert(shard);
+        self.confirmations.waiting.shards.insert(shard);
         self.advance_confirmation(now);
     }
 
     /// For how long deletions have been waiting.
     pub(crate) fn unconfirmed_ticks(&self) -> u64 {
-        self.confirmations.outstanding.as_ref().map_or(0, |request| self.shard.ticks - request.began_tick)
+        let state = &self.confirmations;
+        let own = state.outstanding.as_ref().filter(|_| state.has_waiting_shard());
+        own.map_or(0, |request| self.shard.ticks - request.began_tick)
     }
 
     /// Called with each tick, and after each turn of the control partition.
@@ -57,41 +76,62 @@ impl Node {
         let Some(replica) = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica) else {
             return;
         };
-        let ticks = self.shard.ticks;
-        let state = &mut self.confirmations;
 
-        // Finish the outstanding request. The shards receive this after the settings that were applied before.
+        // Finish the outstanding request.
         let is_applied = |commit| replica.applied() >= commit && !replica.restarts_log();
+        let outstanding = &mut self.confirmations.outstanding;
+        let is_confirmed = outstanding.as_ref().is_some_and(|it| it.commit.is_some_and(is_applied));
         let is_waived = self.shard.demotion.verdict().waives_confirmation;
-        if let Some(request) = state.outstanding.take_if(|it| is_waived || it.commit.is_some_and(is_applied))
-        {
-            for shard in request.shards {
+        if let Some(request) = outstanding.take_if(|_| is_confirmed || is_waived) {
+            // The shards receive this after the settings that were applied before.
+            for shard in request.waiters.shards {
                 self.shard.tell(Effect::ToShard { shard, message: ShardMessage::CatalogConfirmed });
+            }
+            // A waiver applies only to this broker.
+            if is_confirmed {
+                self.respond_as_relay(request.waiters.peers);
             }
         }
 
         // Begin the next one. Its id differs from those of earlier processes, whose responses can still arrive.
-        if state.outstanding.is_none() && !state.waiting.is_empty() {
+        let ticks = self.shard.ticks;
+        let state = &mut self.confirmations;
+        let has_waiting_shard = state.has_waiting_shard();
+        if state.outstanding.is_none() && (has_waiting_shard || !state.waiting.peers.is_empty()) {
             state.serial += 1;
             state.outstanding = Some(Request {
                 id: (self.options.seed ^ (now.wall_ms.cast_unsigned() << 20)).wrapping_add(state.serial),
-                shards: std::mem::take(&mut state.waiting),
+                waiters: std::mem::take(&mut state.waiting),
                 began_tick: ticks,
                 due_tick: ticks,
                 commit: None,
             });
         }
 
-        // Send it until a controller responds.
-        let Some(request) =
-            state.outstanding.as_mut().filter(|it| it.commit.is_none() && it.due_tick <= ticks)
-        else {
-            return;
-        };
+        // Send it until it is finished: the link can break between the controller's response and its entries.
+        let Some(request) = state.outstanding.as_mut().filter(|it| it.due_tick <= ticks) else { return };
         request.due_tick = ticks + CONFIRMATION_REPEAT_TICKS;
         let message = peer::Confirmation { id: request.id, commit: 0 };
+        // A broker that only relays asks no peers, or two of them could keep each other asking.
+        let asks_peers = has_waiting_shard && ticks > request.began_tick;
         let controller = self.to_control_leader().map_or(self.options.identity.node, |(_, node)| node);
-        self.send_confirmation(controller, message);
+        let mut receivers = BTreeSet::from([controller]);
+        if asks_peers && let Some(control) = &self.control {
+            let members = control.catalog.members().map(|member| member.id);
+            receivers.extend(members.filter(|node| !self.shard.down.contains(node)));
+        }
+        for node in receivers {
+            self.send_confirmation(node, message);
+        }
+    }
+
+    fn respond_as_relay(&mut self, peers: BTreeMap<NodeId, u64>) {
+        let Some(control) = &self.control else { return };
+        // 0 would make it a request.
+        let commit = control.topics_changed_at.0.max(1);
+        for (node, id) in peers {
+            self.send_confirmation(node, peer::Confirmation { id, commit });
+        }
     }
 
     /// Handles a request or a response, from another broker or from this one.
@@ -100,7 +140,7 @@ impl Node {
         let state = &mut self.confirmations;
         if commit > 0 {
             if let Some(request) = state.outstanding.as_mut().filter(|request| request.id == id) {
-                request.commit.get_or_insert(Index(commit));
+                request.commit = Some(Index(request.commit.map_or(commit, |earlier| earlier.0.min(commit))));
                 self.shard.dirty.insert(PartitionId::CONTROL);
             }
             return;
@@ -108,6 +148,10 @@ impl Node {
 
         let Some(partition) = self.partitions.get_mut(&PartitionId::CONTROL) else { return };
         let Some(term) = partition.replica().filter(|it| it.is_ready_leader()).map(|it| it.term()) else {
+            // The outstanding request may be older than the peer's decision, so the peer waits for the next one.
+            if from != self.options.identity.node {
+                state.waiting.peers.insert(from, id);
+            }
             return;
         };
         if state.received.get(&from).is_some_and(|earlier| earlier.id == id && earlier.term == term) {

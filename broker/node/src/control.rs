@@ -46,6 +46,8 @@ pub(super) struct Control {
     pub(super) catalog: Replicated<Catalog>,
     /// The last command that this broker proposed without a request, since it became leader.
     pub(super) own_command: Index,
+    /// No applied command after this one has changed an existing topic.
+    pub(super) topics_changed_at: Index,
     /// Changes whenever the log is opened, because the counter of producer ids may then have gone back.
     producer_seed: u64,
     told_number: bool,
@@ -70,6 +72,7 @@ impl Node {
         opened.catch_up_with(&control.catalog, &replica_start.group.entries)?;
         check_own_release(&opened, self.options.identity.level)?;
         let before = std::mem::replace(&mut control.catalog, opened);
+        control.topics_changed_at = control.catalog.applied();
         (control.changed, control.reshaped) = (true, true);
         let topics: Vec<Arc<Topic>> = control.catalog.topics().cloned().collect();
         let gone = before.topics().filter(|topic| control.catalog.topic_by_id(topic.id).is_none());
@@ -159,6 +162,9 @@ impl Node {
         check_own_release(&control.catalog, self.options.identity.level)?;
         control.changed = true;
         control.reshaped |= !deltas.is_empty();
+        if deltas.iter().any(may_change_topic) {
+            control.topics_changed_at = entry.index;
+        }
         if let caudal_broker_state::Reply::InitProducer(Ok((id, _))) = &mut reply {
             // One bad disk can undo the command of a sole voter. Only the response changes, so all replicas keep the same state.
             let replica = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica);
@@ -300,6 +306,11 @@ impl Node {
             }
         }
     }
+}
+
+/// Whether a broker must know of a change before it deletes records.
+fn may_change_topic(delta: &Delta) -> bool {
+    !matches!(delta, Delta::Created(_) | Delta::Registered(_) | Delta::Access | Delta::Balancer)
 }
 
 /// The placement of a partition's replicas for a broker that has one of them; `None` if it has none.

@@ -3,8 +3,9 @@
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::limits::RETENTION_TICKS;
 use caudal_broker::log::ReadError;
-use caudal_broker::node::demotion::Symptoms;
-use caudal_broker::node::{Acks, Batch, Call, Reply};
+use caudal_broker::node::demotion::{Symptoms, Verdict};
+use caudal_broker::node::{Acks, Batch, Call, Input, Reply};
+use caudal_broker::state::Request;
 use caudal_proto::batch::{self, Builder, Codec};
 
 use super::SEED;
@@ -256,6 +257,8 @@ fn a_nearly_full_disk_waits_while_another_broker_knows_a_controller() {
     sim.are_disks_nearly_full = true;
     assert!(sim.write(owner, 10));
     sim.cut_from_controller(owner);
+    // As in release 0.6.0, the third broker does not relay.
+    sim.connections.intercepts = Box::new(|_, message| message.confirmation.is_some());
     sim.run(12);
     sim.await_decision(owner);
 }
@@ -283,4 +286,64 @@ fn retention_works_under_a_controller_of_an_older_release() {
     assert!(sim.write(owner, 10));
     sim.until("the record expires", 16, |sim| !sim.has(owner, 0));
     assert!(sim.ever_withdrawn.is_empty());
+}
+
+#[test]
+fn retention_continues_on_a_broker_that_is_cut_from_the_controller() {
+    let (mut sim, owner) = with_single_replica(&[RETENTION]);
+    // Otherwise it would reject writes as soon as it misses a command.
+    sim.may_withdraw = false;
+    sim.cut_from_controller(owner);
+    for offset in 0..2 {
+        assert!(sim.write(owner, 10));
+        sim.until("the record expires", 16, |sim| !sim.has(owner, offset));
+        assert!(!sim.assessment(owner).verdict.waives_confirmation);
+        sim.control(Request::InitProducer { continue_from: None });
+    }
+}
+
+#[test]
+fn a_relay_does_not_pass_on_its_waiver() {
+    let (mut sim, owner) = with_single_replica(&[RETENTION]);
+    let [controller, _, relay] = sim.roles();
+    assert!(sim.write(owner, 10));
+    // Only the relay's disk is nearly full, so it waives its own confirmations.
+    sim.kill(controller);
+    sim.connections.intercepts = Box::new(|_, message| message.confirmation.is_none());
+    sim.await_decision(owner);
+    let verdict = Verdict { waives_confirmation: true, ..Verdict::default() };
+    sim.processes[relay].tell_shards(|| Input::Verdict(Box::new(verdict.clone())));
+    sim.run(3);
+    assert!(sim.has(owner, 0));
+}
+
+#[test]
+fn a_relay_that_has_missed_the_change_confirms_nothing() {
+    let mut sim = Simulation::new(SEED, 5, &[RETENTION]);
+    let [controller] = sim.roles();
+    // Without these two, the control partition still has a majority.
+    let mut others = (0..5).rev().filter(|at| *at != controller);
+    let owner = others.next().unwrap();
+    let relay = others.next().unwrap();
+    sim.move_to(owner);
+    assert!(sim.write(owner, 10));
+    sim.cut_from_controller(owner);
+    sim.connections.intercepts = Box::new(move |to, message| to == relay && replicates(message));
+    sim.check_missed_change(owner, RETENTION);
+}
+
+#[test]
+fn a_restarted_relay_knows_of_a_change_in_its_snapshot() {
+    let (mut sim, owner) = with_single_replica(&[("retention.ms", "20000")]);
+    let [_, _, relay] = sim.roles();
+    assert!(sim.write(owner, 10));
+    sim.connections.intercepts = Box::new(move |to, message| to == owner && replicates(message));
+    sim.alter("retention.ms", DAY_MS);
+    for _ in 0..=sim.cluster.world.snapshot_entries {
+        sim.control(Request::InitProducer { continue_from: None });
+    }
+    sim.run(1);
+    sim.kill(relay);
+    sim.start(relay);
+    sim.await_decision(owner);
 }
