@@ -24,6 +24,7 @@ use crate::config::{BROKERS_DEFAULT, ClientConfig, METADATA_PATIENCE};
 use crate::connection::Connection;
 use crate::consumer::ConsumerBuilder;
 use crate::error::{Error, ErrorKind};
+use crate::lookup::RESOLVER;
 use crate::producer::ProducerBuilder;
 use crate::queue::QueueReceiverBuilder;
 use crate::retry;
@@ -99,6 +100,14 @@ impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("brokers", &self.0.config.brokers).finish_non_exhaustive()
     }
+}
+
+fn no_response(address: &str, waited: Duration) -> Error {
+    let cause = RESOLVER.problem(address).map(|problem| format!(": {problem}")).unwrap_or_default();
+    Error::new(
+        ErrorKind::TimedOut,
+        format!("{address} did not respond to a gRPC request within {waited:.1?}{cause}"),
+    )
 }
 
 /// Every broker responds to these immediately, so a silent one is skipped soon.
@@ -312,8 +321,7 @@ impl Client {
             let began = deadline.checked_sub(self.0.config.request_timeout);
             let silent = || {
                 let waited = began.map_or(share, |began| clock::now().saturating_duration_since(began));
-                let message = format!("{address} did not respond to a gRPC request within {waited:.1?}");
-                Error::new(ErrorKind::TimedOut, message)
+                no_response(address, waited)
             };
             let until = clock::now() + share;
             let request = match tokio::time::timeout_at(until.into(), self.patient_connection(address)).await

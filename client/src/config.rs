@@ -12,6 +12,9 @@ use crate::group::GroupConfig;
 pub const BROKERS_DEFAULT: &str = "127.0.0.1:7171";
 /// How long one connection attempt may take.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For how long the result of a name lookup stands in for a slow or failed one. An older address may belong to another cluster.
+pub(crate) const LOOKUP_AGE_MAX: Duration = Duration::from_secs(30);
 /// How long one request may take, including retries.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a record may remain unacknowledged, including retries; like Kafka's `delivery.timeout.ms`.

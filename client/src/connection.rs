@@ -17,6 +17,7 @@ use crate::config::{
     STREAM_WINDOW_BYTES,
 };
 use crate::error::{Error, ErrorKind};
+use crate::lookup::{RESOLVER, plaintext_connector};
 use crate::security::{Authorization, Connector, Security};
 
 /// A connection to one broker. It is opened again when it has ended.
@@ -63,8 +64,6 @@ fn endpoint(config: &ClientConfig, address: &str) -> Result<Endpoint, Error> {
     }
     let endpoint = endpoint.user_agent(config.client_id.clone()).map_err(invalid)?;
     Ok(endpoint
-        .connect_timeout(config.connect_timeout)
-        .tcp_nodelay(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX)
@@ -95,14 +94,15 @@ pub(crate) async fn connect(
     {
         endpoint = endpoint.origin(origin);
     }
+    let limit = config.connect_timeout;
     let connecting = async {
         let mut attempts = JoinSet::new();
         loop {
             let (endpoint, tls) = (endpoint.clone(), tls.clone());
             attempts.spawn(async move {
                 match tls {
-                    Some(tls) => endpoint.connect_with_connector(tls).await,
-                    None => endpoint.connect().await,
+                    Some(tls) => endpoint.connect_timeout(limit).connect_with_connector(tls).await,
+                    None => endpoint.connect_with_connector(plaintext_connector(limit)).await,
                 }
             });
             if let Ok(Some(Ok(outcome))) = timeout(ATTEMPT_EVERY, attempts.join_next()).await {
@@ -110,21 +110,21 @@ pub(crate) async fn connect(
             }
         }
     };
-    // The endpoint's own limit covers only TCP. This one includes the name look-up.
-    match timeout(config.connect_timeout, connecting).await {
+    // The connectors' limits also apply when a channel reconnects. This one covers all attempts.
+    match timeout(limit, connecting).await {
         Ok(Ok(channel)) => Ok(channel),
         Ok(Err(source)) => {
             if let Some(handshake) = cause::<Error>(&source) {
                 return Err(handshake.clone());
             }
-            let why = root_cause(&source);
+            let why = RESOLVER.problem(address).unwrap_or_else(|| root_cause(&source));
             Err(Error::new(ErrorKind::Unreachable, format!("cannot connect to {address}: {why}"))
                 .caused_by(source))
         }
-        Err(_) => Err(Error::new(
-            ErrorKind::Unreachable,
-            format!("cannot connect to {address}: timed out after {:?}", config.connect_timeout),
-        )),
+        Err(_) => {
+            let why = RESOLVER.problem(address).unwrap_or_else(|| format!("timed out after {limit:?}"));
+            Err(Error::new(ErrorKind::Unreachable, format!("cannot connect to {address}: {why}")))
+        }
     }
 }
 

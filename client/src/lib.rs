@@ -42,6 +42,7 @@ mod delivery;
 mod error;
 mod group;
 mod incoming;
+mod lookup;
 mod membership;
 mod metadata;
 mod offsets;

@@ -52,6 +52,8 @@ pub mod checksum;
 pub mod name;
 pub mod partitioner;
 pub mod redrive;
+#[doc(hidden)]
+pub mod resolver;
 pub mod rpc;
 pub mod scram;
 pub mod secret;

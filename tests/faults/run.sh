@@ -48,6 +48,7 @@ fault damage damage $((${rounds:-1} * 8))
 fault moves moves "${rounds:-1}"
 fault members members "${rounds:-3}"
 fault clocks clocks "${rounds:-1}"
+fault lookups lookups
 fault tls tls
 fault kafka_clients kafka_clients "${rounds:-1}"
 fault wipes kafka_clients "${rounds:-1}"

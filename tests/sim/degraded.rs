@@ -9,6 +9,7 @@ mod no_harm;
 mod process;
 mod progress;
 mod requests;
+mod rollouts;
 mod simulation;
 mod staleness;
 

@@ -1,5 +1,5 @@
-//! Whether the replicas on this broker have caught up since it started, and whether it has taken over from the brokers that it
-//! replaces. A rolling restart waits for both.
+//! Whether the replicas on this broker have caught up since it started, whether it has taken over from the brokers that it
+//! replaces, and whether its links work. A rolling restart waits for all three.
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_runtime::views::Views;
@@ -29,11 +29,18 @@ pub(crate) fn problem(views: &Views) -> Option<String> {
             (!in_sync).then_some((&topic.name, id.partition))
         })
     });
-    let (topic, partition) = behind.next()?;
+    let Some((topic, partition)) = behind.next() else { return link_problem(views, &catalog, node) };
     Some(format!(
         "replicas on this broker are not in sync yet: {topic}:{partition} and {} more; see `caudal cluster health`",
         behind.count()
     ))
+}
+
+/// Being in sync needs only the links to the leaders. When the next broker stops, a quorum can depend on any other link.
+fn link_problem(views: &Views, catalog: &Catalog, node: NodeId) -> Option<String> {
+    let settled = &views.demotion.assessment().settled_peers;
+    let peer = catalog.members().map(|member| member.id).find(|id| *id != node && !settled.contains(id))?;
+    Some(format!("the link to node {peer} does not work in both directions yet; see `caudal cluster health`"))
 }
 
 /// Which partitions would lose their quorum with one more broker, because they may still count on a predecessor of `node`.

@@ -51,6 +51,8 @@ pub struct Observation {
     pub peers: BTreeSet<NodeId>,
     /// Those of them that are up, and whose release has no probes.
     pub older_peers: BTreeSet<NodeId>,
+    /// Those to which it has no connection, and whose names it cannot look up.
+    pub unresolved: BTreeSet<NodeId>,
     pub shards: Vec<Symptoms>,
     /// `None` unless this broker is in contact with it.
     pub controller: Option<NodeId>,
@@ -86,6 +88,10 @@ pub struct Assessment {
     pub others: BTreeMap<NodeId, Standing>,
     /// The lasting faults between running brokers. The lower id comes first.
     pub links: BTreeMap<(NodeId, NodeId), LinkFault>,
+    /// The first broker of each pair cannot look up the name of the second.
+    pub unresolved: BTreeSet<(NodeId, NodeId)>,
+    /// The brokers that a rolling restart need not wait for: the link works in both directions, or they are not running.
+    pub settled_peers: BTreeSet<NodeId>,
     /// There is no controller and hardly any disk space, so retention uses settings that may be outdated.
     pub expires_unconfirmed: bool,
 }

@@ -126,6 +126,9 @@ pub const PEER_BACKOFF_MS: std::ops::RangeInclusive<u64> = 50..=1_000;
 /// How long connecting to a broker may take.
 pub const PEER_CONNECT_MS: u64 = 1_000;
 
+/// How long a starting broker waits for name lookups. The C library asks its second name server after 5 s.
+pub const PEER_FIRST_LOOKUP_MS: u64 = 6_000;
+
 /// How long a hello and its answer may take.
 pub const PEER_HELLO_MS: u64 = 2_000;
 

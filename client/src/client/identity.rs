@@ -8,7 +8,6 @@ use std::pin::{Pin, pin};
 
 use caudal_proto::methods;
 use caudal_proto::v1::{GetMetadataRequest, GetMetadataResponse};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::Code;
@@ -18,6 +17,7 @@ use super::request::{decode, send_on};
 use crate::config::{ADVERTISED_HEAD_START, METADATA_PATIENCE};
 use crate::connection::{self, Channel, Connection, cause};
 use crate::error::{Error, ErrorKind};
+use crate::lookup::{self, RESOLVER};
 use crate::security::Authorization;
 
 /// Boxed, so that the checks do not enlarge the future of every call.
@@ -147,13 +147,13 @@ impl Client {
     async fn may_belong_to(&self, address: &str, cluster_id: &str) -> bool {
         // The caller's own timeout must not end the check every time.
         let (listens, probed) = tokio::join!(
-            timeout(METADATA_PATIENCE, TcpStream::connect(address)),
+            timeout(METADATA_PATIENCE, lookup::connect(address)),
             timeout(METADATA_PATIENCE, self.probe(address))
         );
         match probed {
             Ok(Ok((_, id))) => id == cluster_id,
             Ok(Err(error)) => error.kind() != ErrorKind::Unreachable || error.metadata().contains_key(SILENT),
-            Err(_) => matches!(listens, Ok(Ok(_))),
+            Err(_) => matches!(listens, Ok(Ok(_))) || RESOLVER.is_pending(address),
         }
     }
 

@@ -50,7 +50,7 @@ impl Connector {
         let name = ServerName::try_from(host)
             .map_err(|_| invalid(format!("{address:?} has no host name that TLS accepts")))?;
         let credentials = security.current().await;
-        let socket = TcpStream::connect(&address).await?;
+        let socket = crate::lookup::connect(&address).await?;
         socket.set_nodelay(true)?;
         let setting = credentials.texts.trust_setting().map(|key| security.source.place_of(key));
         let failed = |error| explain(&address, setting.as_deref(), error);

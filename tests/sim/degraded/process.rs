@@ -87,6 +87,8 @@ impl Process {
                 Payload::Probe(id, report) => {
                     if !id.is_large {
                         self.monitor.hear(node(from), report);
+                    } else if id.dialer == from {
+                        self.monitor.note_large_probe(node(from));
                     }
                     if id.dialer == from {
                         self.send(from, Payload::Probe(id, self.monitor.report()));

@@ -18,17 +18,24 @@ pub(super) fn report(context: &RequestContext, response: &mut v1::ListProblemsRe
     };
 
     for (&(one, other), fault) in &assessment.links {
+        let unresolved =
+            [(one, other), (other, one)].into_iter().find(|it| assessment.unresolved.contains(it));
+        let lookup = unresolved.map(|(from, to)| {
+            format!("the name lookup of node {to} fails on node {from}: check DNS there; its log has the name and the error")
+        });
         let what = match fault {
             LinkFault::Slow => {
                 "their messages are often delayed: check for packet loss, a saturated network or a lack of CPU time"
             }
             LinkFault::DropsLargePackets => {
-                "large packets do not pass between them: check the MTU, packet loss and bandwidth"
+                "large packets do not pass between them, or only one can connect to the other: check firewalls, outdated DNS \
+                 records, the MTU, packet loss and bandwidth"
             }
             _ => {
                 "they cannot reach each other: check firewalls and routes between their peer addresses, in both directions"
             }
         };
+        let what = lookup.as_deref().unwrap_or(what);
         let text = format!("node {one} and node {other} are running, but {what}");
         let subject = format!("the link to node {other}");
         if *fault == LinkFault::Slow {

@@ -73,6 +73,15 @@ impl<'a> ClusterView<'a> {
         self.reports.values().find(|report| report.controller != 0).map(|report| NodeId(report.controller))
     }
 
+    /// Each broker that cannot look up another one's name, with that one. `own` are those that this broker cannot look up.
+    pub(super) fn unresolved(&self, own: &BTreeSet<NodeId>) -> BTreeSet<(NodeId, NodeId)> {
+        let mut pairs: BTreeSet<_> = own.iter().map(|to| (self.here, *to)).collect();
+        for (from, report) in &self.reports {
+            pairs.extend(report.unresolved.iter().map(|to| (*from, NodeId(*to))));
+        }
+        pairs
+    }
+
     /// Whether most of the other brokers report that they do not have a symptom. If they have it too, they would do no better.
     pub(super) fn most_lack(&self, has_symptom: impl Fn(&HealthReport) -> bool) -> bool {
         2 * self.reports.values().filter(|report| !has_symptom(report)).count() > self.running.len()

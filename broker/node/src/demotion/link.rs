@@ -17,6 +17,8 @@ pub(super) struct Link {
     /// The last report; `None` if the broker sends none.
     pub(super) report: Option<HealthReport>,
     large_probe_ms: u64,
+    has_delivered_large_probe: bool,
+    pub(super) has_received_large_probe: bool,
     /// When the recent slow probes ended.
     slow_probes: VecDeque<u64>,
     /// How many large probes in a row were slow.
@@ -36,6 +38,7 @@ impl Link {
 
     pub(super) fn note_round_trip(&mut self, now_ms: u64, took_ms: u64, is_large: bool) {
         if is_large {
+            self.has_delivered_large_probe = true;
             self.large_probe_ms = now_ms;
             self.slow_large_probes = if took_ms >= SLOW_PROBE_MS { self.slow_large_probes + 1 } else { 0 };
         }
@@ -68,6 +71,11 @@ impl Link {
         } else {
             LinkFault::Unspecified
         }
+    }
+
+    /// Whether each end has connected to the other. The absence of a fault does not show that, because a fault takes seconds to appear.
+    pub(super) fn is_proven(&self) -> bool {
+        self.has_delivered_large_probe && self.has_received_large_probe
     }
 
     /// What the broker has last said of itself.

@@ -49,6 +49,13 @@ impl Monitor {
         }
     }
 
+    /// Called when another broker's large probe arrives.
+    pub fn note_large_probe(&mut self, from: NodeId) {
+        if let Some(link) = self.links.get_mut(&from) {
+            link.has_received_large_probe = true;
+        }
+    }
+
     /// Called when a probe of this broker has got its response.
     pub fn note_round_trip(&mut self, to: NodeId, took_ms: u64, is_large: bool) {
         if let Some(link) = self.links.get_mut(&to) {
@@ -82,6 +89,7 @@ impl Monitor {
             revision: observed.revision,
             is_overloaded: observed.any_shard(|shard| shard.is_overloaded),
             has_slow_syncs: observed.any_shard(|shard| shard.has_slow_syncs),
+            unresolved: observed.unresolved.iter().map(|node| node.0).collect(),
             ..HealthReport::default()
         };
         for (node, link) in &self.links {
@@ -144,10 +152,45 @@ impl History {
         let waives_confirmation =
             expires_unconfirmed || (has_older_controller && !self.staleness.is_behind());
 
+        let settled_peers = self.settled_peers(observed, &view, links);
+        let unresolved = view.unresolved(&observed.unresolved);
         let mut others = view.running;
         others.retain(|_, standing| standing.cause() != DemotionCause::Unspecified);
         let verdict = Verdict { is_withdrawn, successors, is_stale, waives_confirmation };
-        Assessment { verdict, own: self.own, others, links: lasting, expires_unconfirmed }
+        Assessment {
+            verdict,
+            own: self.own,
+            others,
+            links: lasting,
+            unresolved,
+            settled_peers,
+            expires_unconfirmed,
+        }
+    }
+
+    fn settled_peers(
+        &self,
+        observed: &Observation,
+        view: &ClusterView<'_>,
+        links: &BTreeMap<NodeId, Link>,
+    ) -> BTreeSet<NodeId> {
+        // Just after the start, a broker that is not heard may still turn up in the first report.
+        let knows_who_runs = !view.reports.is_empty() || self.now_ms >= WINDOW_MS;
+        let mut settled = BTreeSet::new();
+        for (node, link) in links {
+            let is_settled = if view.running.contains_key(node) {
+                // A slow link still carries a quorum.
+                let fault = view.faults.get(&ends(observed.node, *node));
+                let is_proven = link.is_proven() || observed.older_peers.contains(node);
+                is_proven && fault.is_none_or(|fault| *fault == LinkFault::Slow)
+            } else {
+                knows_who_runs
+            };
+            if is_settled {
+                settled.insert(*node);
+            }
+        }
+        settled
     }
 
     /// Empty unless this broker withdraws.

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 pub use self::reporting::{CAUSES, cause_name, explain};
 use crate::mail::mailbox::{Mail, Mailbox};
 use crate::net::accepting::ClientSockets;
-use crate::net::peers::{MissingLinks, Probers, Transport};
+use crate::net::peers::{MissingLinks, Probers, Transport, dial};
 use crate::views::Views;
 use crate::views::isolation::is_isolated;
 use crate::views::problems::ProblemKind;
@@ -81,10 +81,13 @@ fn observe(views: &Views, transport: &Transport, may_withdraw: bool) -> Observat
     let node = membership.node.unwrap_or_default();
     let peers = || membership.nodes.keys().copied().filter(|peer| *peer != node);
     let is_older = |peer: &NodeId| views.is_up(*peer) && directory.accepts_probes(*peer) == Some(false);
+    let mut unresolved = transport.unreached();
+    unresolved.retain(|_, contact| dial::is_unresolved(&contact.address));
     Observation {
         node,
         peers: peers().collect(),
         older_peers: peers().filter(is_older).collect(),
+        unresolved: unresolved.into_keys().collect(),
         shards: views.demotion.symptoms(),
         controller: views.reported_leader(PartitionId::CONTROL).0.filter(|node| views.is_up(*node)),
         revision: views.catalog().revision(),

@@ -15,7 +15,7 @@ use crate::ids::{NodeId, ReplicaId};
 use crate::limits::{PEER_CONNECT_MS, SEEDS_ASKED_AGAIN_MS, SEEDS_TOLD_AGAIN};
 use crate::log::Home;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::net::peers::{Directory, QuestionConnection};
+use crate::runtime::net::peers::{Directory, QuestionConnection, dial};
 
 /// Why a broker cannot join a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -165,6 +165,7 @@ pub(in crate::server) async fn seeds_agree(
     seeds: &[String],
     mine: Uuid,
 ) -> Result<(), Unformed> {
+    dial::await_lookups(seeds.to_vec()).await;
     let heard = timeout(Duration::from_millis(PEER_CONNECT_MS), ask_all(directory, seeds)).await;
     for (seed, heard) in heard.unwrap_or_default() {
         let SeedAnswer::Said(me) = heard else { continue };

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Unformed;
 use crate::limits::{PEER_CONNECT_MS, SEEDS_ASKED_AGAIN_MS, TWIN_ASKED_TIMES};
-use crate::runtime::net::peers::{Directory, GreetError, QuestionConnection};
+use crate::runtime::net::peers::{Directory, GreetError, QuestionConnection, dial};
 
 /// Asks the brokers at `addresses` whether they know another live process with this identity. A broker that does not answer
 /// soon is ignored.
@@ -20,6 +20,7 @@ pub(in crate::server) async fn check_duplicate_node(
     directory: &Arc<Directory>,
     addresses: &BTreeSet<String>,
 ) -> Result<(), Unformed> {
+    dial::await_lookups(addresses.iter().cloned().collect()).await;
     let mut asked = 0;
     while let Some(why) = witness(directory, addresses).await {
         asked += 1;

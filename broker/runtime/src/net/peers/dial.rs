@@ -4,13 +4,32 @@ use std::io;
 use std::time::Duration;
 
 use caudal_broker_state::Member;
+use caudal_proto::resolver::Resolver;
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::socket;
-use crate::limits::{PEER_CONNECT_MS, PEER_HELLO_MS};
+use crate::limits::{PEER_CONNECT_MS, PEER_FIRST_LOOKUP_MS, PEER_HELLO_MS};
 use crate::net::socket::Socket;
 use crate::net::tls::{Carries, Mode, Stream, Tls};
+
+/// An address is kept however old it is, because the hello shows whether it now belongs to another broker.
+static RESOLVER: Resolver = Resolver::new(Duration::MAX);
+
+/// Looks up names ahead of a check that tries each broker only once, which slow lookups would otherwise skip.
+pub async fn await_lookups(addresses: Vec<String>) {
+    let mut lookups = JoinSet::new();
+    for address in addresses {
+        lookups.spawn(async move { within(PEER_FIRST_LOOKUP_MS, RESOLVER.resolve(&address)).await });
+    }
+    lookups.join_all().await;
+}
+
+/// Whether the last lookup of this address failed, or the first one has not completed.
+pub(crate) fn is_unresolved(address: &str) -> bool {
+    RESOLVER.problem(address).is_some()
+}
 
 /// Connects for a hello to the peer listener at `address`.
 pub(super) async fn for_frames(tls: &Tls, address: &str) -> io::Result<Stream> {
@@ -48,7 +67,12 @@ async fn dial(tls: &Tls, carries: Carries, encrypted: &str, plaintext: &str) -> 
 }
 
 async fn connect(address: &str) -> io::Result<TcpStream> {
-    let tcp = within(PEER_CONNECT_MS, TcpStream::connect(address)).await?;
+    let name_lookup = |error: io::Error| match RESOLVER.problem(address) {
+        Some(problem) => io::Error::new(error.kind(), problem),
+        None => error,
+    };
+    let resolved = within(PEER_CONNECT_MS, RESOLVER.resolve(address)).await.map_err(name_lookup)?;
+    let tcp = within(PEER_CONNECT_MS, TcpStream::connect(resolved.as_slice())).await.map_err(name_lookup)?;
     socket::prepare(&tcp)?;
     Ok(tcp)
 }

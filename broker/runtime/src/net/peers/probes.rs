@@ -100,6 +100,8 @@ pub(super) async fn respond(mut frames: Frames, from: NodeId, uuid: Uuid, transp
             let mut monitor = transport.monitor.lock();
             monitor.hear(from, request.report);
             response.report = monitor.report();
+        } else {
+            transport.monitor.lock().note_large_probe(from);
         }
         if frame::write(frames.get_mut(), &response, &mut BytesMut::new()).await.is_err() {
             return;
