@@ -9,8 +9,8 @@ use caudal_broker::ids::{NodeId, PartitionId, ReplicaId, ShardId};
 use caudal_broker::log::journal::{JournalConfig, JournalStats};
 use caudal_broker::log::{Disk, Fatal, Fs, Job, MemoryFolder, Reader, Removals, Voters, WrittenEnds};
 use caudal_broker::node::{
-    Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMessage,
-    Ticket, shard_of,
+    Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMemory,
+    ShardMessage, Ticket, shard_of,
 };
 use caudal_broker::shard::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::shard::control_rebuild::Logs;
@@ -46,6 +46,7 @@ pub(crate) struct Profile {
     /// Whether outputs are hashed, which is most of the cost of an idle broker.
     pub(crate) traced: bool,
     pub(crate) follower_fetching: bool,
+    pub(crate) memory: ShardMemory,
 }
 
 impl Profile {
@@ -153,7 +154,7 @@ fn options(shard: usize, identity: &Identity, profile: Profile, start_id: u64) -
         group_partitions: GROUP_PARTITIONS,
         replica_limit: Default::default(),
         follower_fetching,
-        memory: Default::default(),
+        memory: profile.memory,
     }
 }
 

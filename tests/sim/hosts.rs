@@ -122,6 +122,7 @@ impl World {
                     traced: self.traced,
                     meta_bytes: self.meta_bytes,
                     follower_fetching: self.follower_fetching,
+                    memory: self.shard_memory,
                 },
                 &identity,
                 *replaced,

@@ -19,6 +19,7 @@ mod quiet;
 mod removal;
 mod rest;
 mod stale_catalog;
+mod waiting_batches;
 
 use bytes::Bytes;
 use caudal_broker::ids::PartitionId;

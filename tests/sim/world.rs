@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker::ids::{Offset, PartitionId, ReplicaId, TopicId};
-use caudal_broker::node::{Acks, Call, Input, Now, Reply, Ticket};
+use caudal_broker::node::{Acks, Call, Input, Now, Reply, ShardMemory, Ticket};
 use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{NewTopic, Request};
 use caudal_harness::history::{Event, Partition, RecordId};
@@ -62,6 +62,7 @@ pub(crate) struct World {
     /// Idle partitions rest, as they do on a broker with thousands.
     pub(crate) rests: bool,
     pub(crate) follower_fetching: bool,
+    pub(crate) shard_memory: ShardMemory,
     /// Logs write an index file after every few batches.
     pub(crate) indexes_often: bool,
     pub(crate) switches_durability: bool,
@@ -135,6 +136,7 @@ impl World {
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
             rests: seed % 3 == 2,
             follower_fetching: false,
+            shard_memory: ShardMemory::default(),
             indexes_often: false,
             switches_durability: false,
             allows_trims: true,

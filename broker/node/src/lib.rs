@@ -49,6 +49,7 @@ mod sharding;
 mod stats;
 mod tier_event;
 mod transaction_messages;
+mod waiting_batches;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -83,6 +84,7 @@ pub use stats::{Lag, Led, ShardStats};
 pub use tier_event::{
     CheckCause, TierConditions, TierDone, TierEvent, TierFailure, TierJob, TierOrder, TierOutput, TierWork,
 };
+use waiting_batches::{ProduceCall, WaitingBatches};
 
 /// What a state machine starts with.
 #[derive(Debug, Clone)]
@@ -119,6 +121,7 @@ pub struct Node {
     partitions: PartitionMap<Partition>,
     /// What the partitions share.
     shard: ShardState,
+    waiting: WaitingBatches,
     /// The catalog; only on the first shard.
     control: Option<Control>,
     /// Used only on the first shard.
@@ -144,6 +147,7 @@ impl Node {
                 follower_fetching: options.follower_fetching,
                 ..ShardState::default()
             },
+            waiting: WaitingBatches::default(),
             control: (options.shard == ShardId(0)).then(Control::default),
             confirmations: Default::default(),
             incarnations: 0,
@@ -208,10 +212,14 @@ impl Node {
     /// Passes a request to the partition that it concerns.
     fn call(&mut self, now: Now, ticket: Ticket, call: Call, disk: &mut dyn DiskSpace) {
         match call {
-            Call::Produce { partition: id, batch, acks } => match self.find(id) {
-                Ok((partition, shard)) => partition.produce(now, ticket, batch, acks, disk, shard),
-                Err(refusal) => self.shard.reply(ticket, Reply::Produced(Err(refusal))),
-            },
+            Call::Produce { partition: id, batch, acks } => {
+                self.produce(
+                    now,
+                    id,
+                    ProduceCall { ticket, batch, acks, arrival_tick: self.shard.ticks },
+                    disk,
+                );
+            }
             Call::Import(id, import) => {
                 let begun = self
                     .find(id)
@@ -308,6 +316,10 @@ impl Node {
                 return Some(output);
             }
             let Some(partition) = self.shard.dirty.next() else {
+                if std::mem::take(&mut self.shard.has_committed) {
+                    self.admit_waiting(now, disk);
+                    continue;
+                }
                 if self.shard.deletions.begin_request() {
                     let message = ShardMessage::ConfirmCatalog(self.options.shard);
                     return Some(Output::Effect(Effect::ToShard { shard: ShardId(0), message }));
@@ -325,6 +337,7 @@ impl Node {
         let hands_over = self.shard.ticks - self.stopped_at < HAND_OVER_TICKS
             && self.partitions.values().any(Partition::leads_others);
         !hands_over
+            && self.waiting_bytes() == 0
             && self.shard.dirty.is_empty()
             && self.shard.outputs.is_empty()
             && self.partitions.values().all(Partition::is_settled)
@@ -363,6 +376,7 @@ impl Node {
             shard.outputs.push_back(Output::DiskStalled(shard.demotion.disk.is_stalled()));
             self.update_candidacy();
         }
+        self.expire_waiting(now, disk);
         if self.shard.is_second() || self.shard.ticks < EAGER_ANNOUNCEMENT_TICKS {
             self.announce();
         }
@@ -465,6 +479,9 @@ impl Node {
         message: peer::Transaction,
         disk: &mut dyn DiskSpace,
     ) {
+        if message.kind() == peer::TransactionKind::Mark {
+            self.admit_before_marker(now, id, message.producer_id, disk);
+        }
         self.guarded(now, id, |node| {
             node.with(id, |partition, shard| partition.transaction_message(now, message, disk, shard));
             Ok(())

@@ -8,12 +8,19 @@ pub const PARTITION_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Batch bytes of one shard that are proposed but not committed, over all its partitions, if the broker has enough memory.
 pub const SHARD_UNCOMMITTED_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// The same with the least memory. A lower limit would reject ordinary load, which the listeners slow down instead.
+/// The same with the least memory. A lower limit would slow down ordinary load.
 pub const SHARD_UNCOMMITTED_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
 /// Partitions with at most [`QUIET_PARTITION_BYTES`] may exceed the shard's budget by this fraction of it, because a few that
 /// cannot commit fill it.
 pub const SHARD_UNCOMMITTED_RESERVE_PART: u64 = 8;
+
+/// How long a batch may wait for these budgets. It is below the request timeout of Kafka's clients, 30 s, so that they learn that
+/// the batch was not written.
+pub const BATCH_WAIT_TICKS: u64 = 20 * SECOND_TICKS;
+
+/// The same while its partition commits nothing for lack of other replicas. Paced syncs alone take a third of this.
+pub const QUORUM_WAIT_TICKS: u64 = 3 * SECOND_TICKS;
 
 /// Enough for a batch of the default maximum size.
 pub const QUIET_PARTITION_BYTES: u64 = 2 * 1024 * 1024;

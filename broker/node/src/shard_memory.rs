@@ -53,7 +53,8 @@ impl ShardMemory {
     pub(crate) fn exceeds_shard(&self, batch_bytes: u64, own: u64, all: u64) -> bool {
         let is_quiet = own + batch_bytes <= QUIET_PARTITION_BYTES;
         let reserve = if is_quiet { self.uncommitted_bytes / SHARD_UNCOMMITTED_RESERVE_PART } else { 0 };
-        all + self.required(batch_bytes) > self.uncommitted_bytes + reserve
+        // Any free space admits a batch. Otherwise the small batches of other partitions could keep a large one waiting.
+        all >= self.uncommitted_bytes + reserve
     }
 
     /// The same for the partition's budget.

@@ -54,6 +54,8 @@ pub(super) struct ShardState {
     pub(super) demotion: ShardDemotion,
     /// Uncommitted bytes of all partitions together.
     pub(super) uncommitted_bytes: u64,
+    /// Whether a partition has committed entries in this pass, so that waiting batches may fit.
+    pub(super) has_committed: bool,
     pub(super) catch_up_windows: CatchUpWindows,
     pub(super) elections: ElectionLog,
     pub(super) heartbeats: Heartbeats,

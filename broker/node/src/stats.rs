@@ -12,7 +12,7 @@ use super::election_log::Elections;
 const UNCOMMITTED: SharedBudget = SharedBudget {
     name: "uncommitted_bytes",
     unit: "bytes for the uncommitted batches of a shard",
-    advice: "at the limit, busy partitions are throttled; look for slow disks and followers",
+    advice: "at the limit, the producers of busy partitions wait; look for slow disks and followers",
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

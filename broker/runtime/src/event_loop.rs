@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
+use caudal_broker_config::sizing::Share;
 use caudal_broker_log::{Committed, Fatal};
 use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published, Reply, Ticket};
 use caudal_broker_shard::{DirectSyncDone, LogRead, RepairStep, Shard, ShardEffect, ShardInput};
@@ -263,6 +264,7 @@ impl EventLoop {
         // A partition that has just opened has its name from here on.
         let name = |id: PartitionId| self.own.get(&id).map(|view| view.place());
         self.elections.tell(self.parts.shard.take_elections(), now.mono_ms, name);
+        self.count_waiting_batches();
         Ok(speaks)
     }
 
@@ -283,6 +285,14 @@ impl EventLoop {
         if let Some(sync) = self.parts.shard.take_paced_sync(now) {
             self.paced_sync.spawn_blocking(|| sync.run());
         }
+    }
+
+    /// More can wait than the listeners admit only if producers disconnect before their outcomes.
+    fn count_waiting_batches(&mut self) {
+        let Parts { meter, shard, views, .. } = &mut self.parts;
+        meter.waiting_batches.set(shard.waiting_bytes());
+        let admitted = views.sizing.bytes(Share::WRITES) + views.sizing.bytes(Share::REQUESTS);
+        shard.allow_waiting(meter.waiting_batches.bytes() < admitted);
     }
 
     fn handle_call(&mut self, now: Now, call: ShardCall) {

@@ -22,6 +22,7 @@ use caudal_broker_log::journal::JournalStats;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use self::outstanding::Outstanding;
 use self::stalls::Stalls;
 use crate::limits::DIRECT_SYNCS_MAX;
 use crate::pacing::disk_budget::DiskBudget;
@@ -84,6 +85,8 @@ pub struct ShardMeter {
     pub senders: AtomicU64,
     /// Bytes of their unanswered batches.
     pub sent_ahead_bytes: AtomicU64,
+    /// Batches that wait for their partition's budget. It reads as the sum of all shards.
+    pub waiting_batches: Outstanding,
     /// Requests of Kafka clients.
     pub kafka: KafkaMeter,
 }
@@ -91,7 +94,12 @@ pub struct ShardMeter {
 impl Meters {
     /// All counters at zero, for services with these methods. See [`Stalls::timeout`] for `stall_timeout`.
     pub fn new(shards: u32, methods: &'static [Method], stall_timeout: Duration) -> Meters {
-        let shard = || ShardMeter { stalls: Stalls::new(stall_timeout), ..ShardMeter::new(methods) };
+        let waiting_batches = Arc::new(Outstanding::default());
+        let shard = || ShardMeter {
+            stalls: Stalls::new(stall_timeout),
+            waiting_batches: Outstanding::on_one_shard(Arc::clone(&waiting_batches)),
+            ..ShardMeter::new(methods)
+        };
         Meters {
             shards: (0..shards).map(|_| Arc::new(shard())).collect(),
             rounds: Histogram::default(),
@@ -124,6 +132,7 @@ impl ShardMeter {
             partial_bytes: AtomicUsize::new(0),
             senders: AtomicU64::new(0),
             sent_ahead_bytes: AtomicU64::new(0),
+            waiting_batches: Outstanding::default(),
             kafka: KafkaMeter::default(),
         }
     }

@@ -435,6 +435,16 @@ impl Shard {
         self.node.take_elections()
     }
 
+    /// See [`Node::waiting_bytes`].
+    pub fn waiting_bytes(&self) -> usize {
+        self.node.waiting_bytes()
+    }
+
+    /// See [`Node::allow_waiting`].
+    pub fn allow_waiting(&mut self, is_allowed: bool) {
+        self.node.allow_waiting(is_allowed);
+    }
+
     /// The state machine, for reading.
     pub fn node(&self) -> &Node {
         &self.node

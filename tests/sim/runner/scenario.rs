@@ -47,6 +47,8 @@ pub(crate) struct Scenario {
     pub(crate) brokers: usize,
     pub(crate) durability: Durability,
     pub(crate) follower_fetching: bool,
+    /// A partition has room for only a few uncommitted batches, so that others wait.
+    pub(crate) has_little_memory: bool,
     /// Logs write an index file after every few batches.
     pub(crate) indexes_often: bool,
     /// Segments are rolled by age, so replicas get different boundaries. Some workloads always do that.
@@ -86,6 +88,7 @@ impl Scenario {
             brokers,
             durability,
             follower_fetching: brokers > 1 && rng.once_in(5),
+            has_little_memory: Rng::new(seed, "memory").once_in(6),
             indexes_often: rng.once_in(5),
             rolls_by_age: rng.once_in(2),
             meta_bytes: rng.pick(&[4096, 16_384, 65_536]),
@@ -144,6 +147,9 @@ impl Scenario {
         world.meta_bytes = self.meta_bytes;
         world.damage.has_one_bad_disk = self.bad_disk.is_some();
         world.traced = self.is_hashed;
+        if self.has_little_memory {
+            world.shard_memory.uncommitted_bytes = 1024;
+        }
         if self.rolls_by_age {
             world.settings.push(("segment.ms", "1000"));
         }

@@ -162,6 +162,7 @@ impl Cluster {
             snapshot_entries: if seed.is_multiple_of(3) { 6 } else { 1000 },
             traced: false,
             follower_fetching: false,
+            memory: Default::default(),
         };
         let Volume { fs, identity, .. } = &self.hosts[at].volume;
         let memory = Arc::new(LyingFs::new(0));

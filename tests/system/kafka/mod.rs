@@ -7,6 +7,7 @@ mod greedy;
 mod idle_partitions;
 mod isolation;
 mod metadata;
+mod overload;
 mod share_groups;
 mod slow_clients;
 mod stalled_leader;

@@ -83,13 +83,14 @@ impl RequestContext {
                 return (acks != Acks::None).then_some(Err(refusal));
             }
         };
-        if acks == Acks::None {
+        // Once the request ends, no listener counts its batches. So it must not run ahead of partitions that are full.
+        if acks == Acks::None && self.meter.waiting_batches.bytes() == 0 {
             self.note_batch(Some(&partition.0), bytes, Ending::taken(records));
             return None;
         }
         let outcome = pending.outcome().await.map_err(|refusal| locate::addressed(&self.views, refusal));
         self.note_batch(Some(&partition.0), bytes, Ending::of(&outcome));
-        Some(outcome)
+        (acks != Acks::None).then_some(outcome)
     }
 }
 

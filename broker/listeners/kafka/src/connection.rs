@@ -152,7 +152,7 @@ impl Session {
         let mut next: Option<SingleRequest> = None;
         loop {
             let mut muted = None;
-            while next.is_none() && self.produces.has_room() {
+            while next.is_none() && self.has_room() {
                 if is_replay_thread() && self.needs_shard() {
                     return Ok(Some(Move::FromReplay));
                 }
@@ -172,7 +172,7 @@ impl Session {
             // Sent before the next request is answered, which may have to wait for records or for other members of a group.
             self.send().await?;
             let is_answered = self.produces.is_answered();
-            let has_room = self.produces.has_room() && muted.is_none();
+            let has_room = self.has_room() && muted.is_none();
             if is_answered && let Some(request) = next.take() {
                 let is_there = self.answer(request, &mut waiter).await?;
                 // If reading stopped early, the client's last requests may still be in the socket.
@@ -204,6 +204,12 @@ impl Session {
                 }
             }
         }
+    }
+
+    /// Whether the next request may be read and begun. A large one that has been admitted is completed in any case: while it
+    /// waited for this connection's earlier batches, it would hold memory that other producers need.
+    fn has_room(&self) -> bool {
+        self.incoming.is_admitted() || self.produces.has_room()
     }
 
     /// Whether the next request has begun to arrive, and is no `Fetch`. It may open connections to other brokers, which would

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::budget::{ReadPermit, RequestSlot};
@@ -37,6 +37,11 @@ impl Incoming {
             self.bytes = BytesMut::from(&self.bytes[..]);
         }
         Ok(Some(frame))
+    }
+
+    /// Whether a large request has been read so far that it counts against the budgets.
+    pub(super) fn is_admitted(&self) -> bool {
+        self.bytes.len().min(self.request_size()) > READ_BYTES
     }
 
     /// The buffer for a login, which reads its messages itself.
@@ -85,7 +90,9 @@ impl Incoming {
             io.readable().await?;
         }
         self.make_room(max);
-        let read = io.read_buf(&mut self.bytes).await?;
+        // The buffer may have room for much of the next request, which has not been admitted yet.
+        let limit = self.request_size().saturating_sub(self.bytes.len()).max(READ_BYTES);
+        let read = io.read_buf(&mut (&mut self.bytes).limit(limit)).await?;
         self.expected = read;
         Ok(read)
     }

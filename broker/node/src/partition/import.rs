@@ -90,7 +90,11 @@ impl Partition {
         shard: &mut ShardState,
     ) -> Result<(), Refusal> {
         let bytes = entry_bytes(payload.len());
-        self.check_budgets(bytes, shard)?;
+        self.check_accepting(bytes, shard)?;
+        // An import states where the log must end, so a rejection cannot reorder it.
+        if self.exceeds_budgets(bytes, shard) {
+            return Err(Refusal::Throttled { limit: "the partition's budget for uncommitted bytes" });
+        }
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else {
             return Err(Refusal::LeaderNotReady);
         };

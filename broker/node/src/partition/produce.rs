@@ -121,7 +121,7 @@ impl Partition {
         Ok(None)
     }
 
-    /// Checks everything except this disk's space. Returns the original batch if this one is a duplicate.
+    /// Checks everything except the budgets and this disk's space. Returns the original batch if this one is a duplicate.
     pub(super) fn judge_batch(
         &mut self,
         now: Now,
@@ -143,11 +143,33 @@ impl Partition {
             self.rejected_batches.note(batch);
             return Err(Refusal::clone(rejection));
         }
-        self.check_budgets(bytes, shard).map(|()| None)
+        self.check_accepting(bytes, shard).map(|()| None)
     }
 
-    /// Checks that this leader can accept an entry of this size now, except for this disk's space.
-    pub(super) fn check_budgets(&self, bytes: u64, shard: &ShardState) -> Result<(), Refusal> {
+    /// Whether a batch has to wait for the budgets of uncommitted bytes. It does not if this replica accepts none anyway.
+    pub(crate) fn lacks_room(&self, batch: &Batch, shard: &ShardState) -> bool {
+        let bytes = entry_bytes(batch.bytes.len());
+        self.exceeds_budgets(bytes, shard) && self.check_accepting(bytes, shard).is_ok()
+    }
+
+    pub(super) fn exceeds_budgets(&self, bytes: u64, shard: &ShardState) -> bool {
+        let own = self.live().map_or(0, |live| live.uncommitted.bytes());
+        shard.memory.exceeds_shard(bytes, own, shard.uncommitted_bytes)
+            || shard.memory.exceeds_partition(bytes, own)
+    }
+
+    /// The commit index of a leader that has uncommitted entries.
+    pub(crate) fn pending_commit(&self) -> Option<Index> {
+        let live = self.writable().ok()?;
+        (live.uncommitted.bytes() > 0).then(|| live.replica.commit())
+    }
+
+    pub(crate) fn is_duplicate(&self, batch: &Batch) -> bool {
+        self.live().is_some_and(|live| matches!(live.repeated(self.id, &batch.header), Ok(Some(_))))
+    }
+
+    /// Checks that this leader can accept an entry of this size now, except for the budgets and this disk's space.
+    pub(super) fn check_accepting(&self, bytes: u64, shard: &ShardState) -> Result<(), Refusal> {
         let live = self.writable()?;
         if shard.stopping {
             return Err(Refusal::ShuttingDown);
@@ -159,12 +181,6 @@ impl Partition {
                 address: None,
                 epoch: live.replica.term().0 as i32,
             });
-        }
-        if shard.memory.exceeds_shard(bytes, live.uncommitted.bytes(), shard.uncommitted_bytes) {
-            return Err(Refusal::Throttled { limit: "the shard's budget for uncommitted bytes" });
-        }
-        if shard.memory.exceeds_partition(bytes, live.uncommitted.bytes()) {
-            return Err(Refusal::Throttled { limit: "the partition's budget for uncommitted bytes" });
         }
         live.full_disks.check(&live.replica, &self.placement, bytes)
     }

@@ -69,6 +69,7 @@ impl Partition {
             if let Some(to) = ready.committed_to {
                 live.producers.commit(to);
                 shard.uncommitted_bytes -= live.uncommitted.commit(to);
+                shard.has_committed = true;
             }
             drained.messages.append(&mut ready.messages);
             drained.confirmed.append(&mut ready.confirmed);
@@ -167,6 +168,7 @@ impl OpenReplica {
         // A leader noted its batches when it accepted them. A follower does so here, and forgets those that are truncated.
         if let Some(first) = ready.entries.first().filter(|_| !self.replica.is_leader()) {
             self.producers.truncate(first.index);
+            shard.uncommitted_bytes -= self.uncommitted.truncate(first.index);
             self.write_progress.note_here(self.write_progress.here().min(first.index.prev()));
             ready
                 .entries

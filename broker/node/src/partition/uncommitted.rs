@@ -28,6 +28,15 @@ impl Uncommitted {
         before - self.bytes
     }
 
+    /// Removes the entries that another leader has replaced. Returns their size.
+    pub(super) fn truncate(&mut self, from: Index) -> u64 {
+        let before = self.bytes;
+        while let Some((_, bytes)) = self.sizes.pop_back_if(|(index, _)| *index >= from) {
+            self.bytes -= bytes;
+        }
+        before - self.bytes
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }

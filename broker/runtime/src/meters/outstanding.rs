@@ -20,6 +20,13 @@ pub struct Outstanding {
     all: Option<Arc<Outstanding>>,
 }
 
+impl Default for Outstanding {
+    /// Without a limit.
+    fn default() -> Outstanding {
+        Outstanding::new(isize::MAX.cast_unsigned())
+    }
+}
+
 impl Outstanding {
     /// From `max` bytes on, others wait.
     pub fn new(max: usize) -> Outstanding {
@@ -80,6 +87,11 @@ impl Outstanding {
     /// Replaces one part of the sum.
     pub fn change(&self, from: usize, to: usize) {
         self.grow(to.cast_signed() - from.cast_signed());
+    }
+
+    /// Sets the bytes of a counter that only the calling thread changes.
+    pub fn set(&self, bytes: usize) {
+        self.grow(bytes.cast_signed() - self.bytes.load(Ordering::SeqCst));
     }
 
     fn grow(&self, by: isize) {

@@ -109,3 +109,27 @@ fn a_lost_join_is_repeated_by_a_partition_that_was_resting() {
     assert_eq!(cluster.receive(&slot, session.transaction, &batch), Some(Ok(TransactionReply::Done)));
     cluster.finish();
 }
+
+#[test]
+fn a_batch_that_waits_for_memory_does_not_join_the_next_transaction() {
+    let mut world = World::new(SEED, 3);
+    // A partition has room for one batch.
+    world.shard_memory.uncommitted_bytes = 400;
+    let mut cluster = Cluster::new(world, &[]);
+    let mut session = cluster.session("a", Style::Old);
+    cluster.lead(session.home(), COORDINATOR);
+    cluster.lead(partition(), LEADER);
+    cluster.write(&mut session);
+    cluster.lose(|message| replicates(message, partition().topic));
+    for _ in 0..4 {
+        let batch = cluster.one_record(&mut session);
+        cluster.post(&session, &batch);
+    }
+    cluster.post(&session, &session.end(false));
+    cluster.pulses(4);
+    cluster.lose(|_| false);
+    cluster.end(&mut session, false);
+    cluster.pulses(20);
+    assert_eq!(cluster.ends(), (6, 6), "all five records are before the marker");
+    cluster.finish();
+}
