@@ -234,6 +234,9 @@ pub const INCOMPLETE_BYTES_FOR_SHORT: usize = 16 * 1024 * 1024;
 /// See [`INCOMPLETE_BYTES_FOR_SHORT`].
 pub const SHORT_MESSAGE_BYTES: usize = 64 * 1024;
 
+/// The least memory for the requests of one client. A proxy is one client, and less would reject its ordinary load.
+pub const REQUEST_BYTES_PER_CLIENT_MIN: usize = 30 * 1024 * 1024;
+
 /// The largest request that may use a reserve. By default, producers send about 1 MiB at most.
 pub const ORDINARY_REQUEST_BYTES: usize = 2 * 1024 * 1024;
 

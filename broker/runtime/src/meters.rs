@@ -80,11 +80,11 @@ pub struct ShardMeter {
     /// Requests and streams that are open.
     pub open_requests: AtomicUsize,
     /// Bytes of incompletely received messages.
-    pub partial_bytes: AtomicUsize,
+    pub partial_bytes: Outstanding,
     /// Open produce streams, and connections of Kafka producers.
     pub senders: AtomicU64,
     /// Bytes of their unanswered batches.
-    pub sent_ahead_bytes: AtomicU64,
+    pub sent_ahead_bytes: Outstanding,
     /// Batches that wait for their partition's budget. It reads as the sum of all shards.
     pub waiting_batches: Outstanding,
     /// Requests of Kafka clients.
@@ -129,9 +129,9 @@ impl ShardMeter {
             stuck: AtomicU64::new(0),
             stalls: Stalls::default(),
             open_requests: AtomicUsize::new(0),
-            partial_bytes: AtomicUsize::new(0),
+            partial_bytes: Outstanding::default(),
             senders: AtomicU64::new(0),
-            sent_ahead_bytes: AtomicU64::new(0),
+            sent_ahead_bytes: Outstanding::default(),
             waiting_batches: Outstanding::default(),
             kafka: KafkaMeter::default(),
         }

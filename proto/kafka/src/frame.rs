@@ -58,6 +58,17 @@ pub fn request_size(received: &[u8]) -> Result<Option<usize>, Error> {
     Ok(key.map(|_| LENGTH_BYTES + size))
 }
 
+/// The `acks` of the `Produce` request at the beginning of `received`, which may be incomplete. `None` for any other request, or
+/// if there are too few bytes to tell.
+pub fn produce_acks(received: &[u8]) -> Option<i16> {
+    let (header, body) = RequestHeader::read(Bytes::copy_from_slice(received.get(LENGTH_BYTES..)?)).ok()?;
+    let mut body = Reader::of_request(body, header.version, header.api.is_flexible(header.version));
+    if header.version >= 3 {
+        body.field::<Option<ByteString>>("transactional_id").ok()?;
+    }
+    body.field("acks").ok().filter(|_| header.api == Api::Produce)
+}
+
 /// Takes the request at the beginning of `received`, without its length field and without a copy, as soon as it is complete.
 ///
 /// # Errors

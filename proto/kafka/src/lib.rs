@@ -60,8 +60,8 @@ pub use error::{Error, Flaw, Misread};
 pub use error_code::ErrorCode;
 pub use field::{Field, Nullable, Records};
 pub use frame::{
-    FRAME_MAX, PRODUCE_FRAME_MAX, REQUEST_ELEMENTS_MAX, RequestHeader, next_request, read_response,
-    request_size,
+    FRAME_MAX, PRODUCE_FRAME_MAX, REQUEST_ELEMENTS_MAX, RequestHeader, next_request, produce_acks,
+    read_response, request_size,
 };
 pub use message::{Request, Response};
 pub use reader::Reader;

@@ -4,6 +4,7 @@ mod failover;
 mod grpc;
 mod oidc;
 mod queues;
+mod quota_waits;
 mod registry;
 mod relay;
 mod statistics;

@@ -14,11 +14,9 @@ use caudal_broker_runtime::meters::closer::Closer;
 use caudal_broker_runtime::meters::outstanding::Outstanding;
 use caudal_broker_runtime::net::connections::Connection;
 use caudal_broker_runtime::net::tls::{Mode, Proof};
-use caudal_broker_state::Quota;
 use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use caudal_proto::secret::is_same;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::time::sleep;
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
 
@@ -79,10 +77,10 @@ impl RequestContext {
         }
         let slot = Some(Arc::new(self.take_slot(client)?));
         let caller = client.admit(self, needs, headers).await?;
-        if let Some(delay) = self.security.charge(&caller, Quota::Requests, 1) {
-            sleep(delay).await;
-        }
-        Ok(RequestContext { caller, slot, forwarding: ForwardHeaders::of(headers), ..self.clone() })
+        let context =
+            RequestContext { caller, slot, forwarding: ForwardHeaders::of(headers), ..self.clone() };
+        context.apply_quotas().await?;
+        Ok(context)
     }
 
     /// For a stream, which must end with its caller's login; `None` if the caller is no user.

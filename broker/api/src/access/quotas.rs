@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
+use caudal_broker_runtime::meters::outstanding::Outstanding;
 use caudal_broker_state::{Access, Quota};
 use parking_lot::Mutex;
 
@@ -24,6 +25,8 @@ pub(super) struct Usage {
     /// By the numbers of the quotas that are rates.
     buckets: [Bucket; 3],
     connections: AtomicU64,
+    /// The memory of its requests. It is counted only if the user has a produce quota.
+    requests: Arc<Outstanding>,
 }
 
 /// A token bucket, kept as the time at which it is full again. What is used is paid afterwards, so any batch gets through.
@@ -82,6 +85,13 @@ impl Security {
     /// How long a caller must wait before it uses more.
     pub(crate) fn delay(&self, caller: &Caller, quota: Quota) -> Option<Duration> {
         self.charge(caller, quota, 0)
+    }
+
+    /// If the caller has a produce quota: the memory of its user's requests, and the bytes that the quota allows at once.
+    pub(crate) fn produce_allowance(&self, caller: &Caller) -> Option<(Arc<Outstanding>, usize)> {
+        let login = caller.login()?;
+        let burst_bytes = self.quota(login.user, Quota::ProduceBytes)?.saturating_mul(QUOTA_BURST_MS) / 1000;
+        Some((Arc::clone(&login.usage.requests), burst_bytes as usize))
     }
 
     /// Counts a connection of the caller's user, if it has one.

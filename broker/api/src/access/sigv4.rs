@@ -10,7 +10,7 @@ use aws_lc_rs::hmac;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::net::tls::Mode;
-use caudal_broker_state::{KeyKind, Quota};
+use caudal_broker_state::KeyKind;
 use caudal_proto::authority::Authority;
 use caudal_proto::secret::is_same;
 use tokio::time::sleep;
@@ -201,9 +201,7 @@ impl UnverifiedRequest {
             context.caller.identity = context.check_signature(client, key, signature)?;
         }
         context.security.admit_call(&context.caller)?;
-        if let Some(delay) = context.security.charge(&context.caller, Quota::Requests, 1) {
-            sleep(delay).await;
-        }
+        context.apply_quotas().await?;
         Ok(context)
     }
 }

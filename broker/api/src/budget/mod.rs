@@ -2,9 +2,11 @@
 //!
 //! The values are in `limits.rs`, and for users in `docs/reference/limits.md`.
 
+pub(crate) mod by_client;
 pub(crate) mod clients;
 pub(crate) mod inflating;
 pub(crate) mod permits;
+mod quota_waits;
 pub(crate) mod sent_ahead;
 mod sizes;
 pub(crate) mod slots;
@@ -18,8 +20,8 @@ pub use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
 pub use caudal_broker_config::sizing::{Share, Sizing};
+pub use caudal_broker_runtime::meters::outstanding::Charge;
 pub use caudal_broker_runtime::meters::stalls::Progress;
-use tokio::sync::OwnedSemaphorePermit;
 
 pub use self::clients::ReadPermit;
 pub use self::sent_ahead::LOOK;
@@ -57,9 +59,9 @@ impl RequestContext {
     ///
     /// # Errors
     /// `Throttled`: too many streams wait.
-    pub fn reserve_window(&self, bytes: u32) -> Result<OwnedSemaphorePermit, Refusal> {
-        let permit = Arc::clone(&self.slots.clients.windows).try_acquire_many_owned(bytes);
-        permit.map_err(|_| Refusal::Throttled { limit: "the memory for producers that have to wait" })
+    pub fn reserve_window(&self, bytes: usize) -> Result<Charge, Refusal> {
+        let charge = self.slots.clients.windows.try_charge(bytes);
+        charge.ok_or(Refusal::Throttled { limit: "the memory for producers that have to wait" })
     }
 
     pub fn turns(&self) -> &Turns {

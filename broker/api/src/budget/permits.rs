@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::clients::ByClient;
+use super::by_client::ByClient;
 
 /// The clients that hold or await permits. A client is an address by default.
 #[derive(Debug)]

@@ -31,14 +31,14 @@ impl SentAhead {
     pub(crate) fn add(&mut self, bytes: u64) {
         self.bytes += bytes;
         self.last = bytes;
-        self.slots.meter.sent_ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.slots.meter.sent_ahead_bytes.add(bytes as usize);
         self.slots.writes.add(bytes as usize);
     }
 
     /// Counts a batch as answered.
     pub(crate) fn remove(&mut self, bytes: u64) {
         self.bytes -= bytes;
-        self.slots.meter.sent_ahead_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.slots.meter.sent_ahead_bytes.release(bytes as usize);
         self.slots.writes.release(bytes as usize);
     }
 
@@ -50,7 +50,7 @@ impl SentAhead {
             return false;
         }
         let max = self.slots.clients.sizes.sent_ahead_per_shard;
-        let all = self.slots.meter.sent_ahead_bytes.load(Ordering::Relaxed);
+        let all = self.slots.meter.sent_ahead_bytes.bytes() as u64;
         has_room((self.bytes, self.last), (all, max), self.slots.meter.senders.load(Ordering::Relaxed))
     }
 }
@@ -123,6 +123,6 @@ mod tests {
         drop(other);
         assert!(one.has_room());
         drop(one);
-        assert_eq!(slots.meter.sent_ahead_bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(slots.meter.sent_ahead_bytes.bytes(), 0);
     }
 }

@@ -25,6 +25,12 @@ pub struct Sizes {
     pub large_requests: usize,
     /// Above this, requests are rejected. A client's requests that are being served count too.
     pub requests: Limit,
+    /// A request that takes more can never be served.
+    pub largest_request: usize,
+    /// The requests of a user, beyond what its produce quota allows at once.
+    pub above_quota_per_user: usize,
+    /// Requests and streams of all users while they wait for a quota.
+    pub quota_waits: usize,
     /// The part of a client's requests that may be incomplete.
     pub incomplete_per_client: usize,
     pub incomplete_per_shard: usize,
@@ -44,13 +50,14 @@ impl Sizes {
     pub fn new(sizing: Sizing) -> Sizes {
         let requests = sizing.bytes(Share::REQUESTS);
         let responses = sizing.bytes(Share::RESPONSES);
-        // A client's unreserved requests and its one large request together are within its limit, and likewise for the broker.
+        // The unreserved requests and the large ones together are within the broker's limit.
         let unreserved_requests =
             Limit { client: (requests / 8).min(limits::INCOMPLETE_BYTES_TOGETHER), broker: requests / 4 };
         let large_requests = requests / 2;
-        let per_client = requests / 8 + large_requests;
+        let largest_request = requests / 8 + large_requests;
+        let per_client = (requests / 4).max(limits::REQUEST_BYTES_PER_CLIENT_MIN);
         let per_broker = unreserved_requests.broker + large_requests;
-        // All shards together send ahead less than one partition may have uncommitted, so that no batch is rejected for it.
+        // All shards together send ahead less than one partition may have uncommitted, so that batches rarely wait for it.
         let sent_ahead = sizing.bytes_per_shard(Share::WRITES) as u64 / 4;
         Sizes {
             unreserved_requests,
@@ -60,7 +67,10 @@ impl Sizes {
             },
             large_requests,
             requests: Limit { client: per_client, broker: per_broker },
-            incomplete_per_client: per_client.min(limits::INCOMPLETE_BYTES_PER_CLIENT_MAX),
+            largest_request,
+            above_quota_per_user: requests / 8,
+            quota_waits: requests / 16 * 3,
+            incomplete_per_client: largest_request.min(limits::INCOMPLETE_BYTES_PER_CLIENT_MAX),
             incomplete_per_shard: per_broker.min(limits::INCOMPLETE_BYTES_MAX),
             extra_for_ordinary: (requests / 16).min(limits::INCOMPLETE_BYTES_FOR_ORDINARY),
             extra_for_short: (requests / 16).min(limits::INCOMPLETE_BYTES_FOR_SHORT),

@@ -9,7 +9,7 @@ use caudal_broker_runtime::clock::Clock;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
-use super::clients::ByClient;
+use super::by_client::ByClient;
 use crate::RequestContext;
 use crate::limits::{REST_MICROS, REST_ROUNDS, STEP_ITEMS, TURN_MICROS};
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_broker_base::usage::SharedBudget;
-use caudal_broker_config::sizing::{Share, Sizing};
 use caudal_broker_runtime::meters::Meters;
+use caudal_broker_runtime::meters::outstanding::Outstanding;
 use caudal_broker_runtime::views::Views;
 
 use super::clients::{Clients, Memory};
@@ -90,45 +90,35 @@ const BROKER_WINDOWS: SharedBudget = SharedBudget {
     advice: "at the limit, further ones are throttled; look for slow disks and quotas, or raise memory_bytes",
 };
 
-/// The usage and the limit of each budget that a client address has, for the address that uses most of it.
-fn client_usage(clients: &Clients) -> [(SharedBudget, usize, usize); 5] {
+/// The usage and the limit of each budget. Of those that a client address has, it is the fullest one.
+fn memory_usage(clients: &Clients) -> [(SharedBudget, usize, usize); 11] {
     let sizes = &clients.sizes;
     let all = clients.memory.all();
-    let most = |used: &dyn Fn(&Memory) -> usize| all.iter().map(|client| used(client)).max().unwrap_or(0);
-    let responses = most(&|client| client.reserved_responses.load(Relaxed));
-    let requests = most(&|client| sizes.request_reserve.client - client.request_reserve.available_permits());
-    let all_requests = sizes.request_reserve.broker - clients.request_reserve.available_permits();
+    let most =
+        |of: fn(&Memory) -> &Outstanding| all.iter().map(|client| of(client).bytes()).max().unwrap_or(0);
+    let shared = |budget, counter: &Outstanding| (budget, counter.bytes(), counter.limit());
     [
-        (CLIENT_RESPONSES, most(&|client| client.answers.bytes()), sizes.responses.client),
-        (RESPONSE_RESERVE, responses, sizes.response_reserve.client),
-        (CLIENT_REQUESTS, most(&|client| client.partial.bytes()), sizes.unreserved_requests.client),
-        (REQUEST_RESERVE, requests, sizes.request_reserve.client),
-        (REQUEST_RESERVE, all_requests, sizes.request_reserve.broker),
-    ]
-}
-
-/// The same for the budgets that all clients share.
-fn broker_usage(clients: &Clients, sizing: Sizing) -> [(SharedBudget, usize, usize); 6] {
-    let sizes = &clients.sizes;
-    let windows = sizing.bytes(Share::WINDOWS);
-    [
+        (CLIENT_RESPONSES, most(|client| &client.answers), sizes.responses.client),
+        (RESPONSE_RESERVE, most(|client| &client.response_reserve), sizes.response_reserve.client),
+        (CLIENT_REQUESTS, most(|client| &client.partial), sizes.unreserved_requests.client),
+        (REQUEST_RESERVE, most(|client| &client.request_reserve), sizes.request_reserve.client),
         (BROKER_REQUESTS, clients.requests.bytes(), sizes.requests.broker),
-        (BROKER_WRITES, clients.writes.bytes(), sizes.writes),
-        (BROKER_RESPONSES, clients.responses.bytes(), sizes.responses.broker),
-        (RESPONSE_RESERVE, clients.reserved_responses.load(Relaxed), sizes.response_reserve.broker),
-        (BROKER_STREAMS, clients.streams.bytes(), sizing.bytes(Share::STREAMS)),
-        (BROKER_WINDOWS, windows - clients.windows.available_permits(), windows),
+        shared(REQUEST_RESERVE, &clients.request_reserve),
+        shared(BROKER_WRITES, &clients.writes),
+        shared(BROKER_RESPONSES, &clients.responses),
+        shared(RESPONSE_RESERVE, &clients.response_reserve),
+        shared(BROKER_STREAMS, &clients.streams),
+        shared(BROKER_WINDOWS, &clients.windows),
     ]
 }
 
 pub(crate) fn register(views: &Views, meters: Arc<Meters>, polling: Arc<Permits>, clients: Arc<Clients>) {
-    views.usage.register(move |views| {
+    views.usage.register(move |_| {
         let mut all = vec![(POLLS, RELAY_POLLS_MAX - polling.available(), RELAY_POLLS_MAX)];
-        all.extend(client_usage(&clients));
-        all.extend(broker_usage(&clients, views.sizing));
+        all.extend(memory_usage(&clients));
         for shard in &meters.shards {
             all.push((REQUESTS, shard.open_requests.load(Relaxed), REQUESTS_PER_SHARD_MAX));
-            all.push((INCOMPLETE, shard.partial_bytes.load(Relaxed), clients.sizes.incomplete_per_shard));
+            all.push((INCOMPLETE, shard.partial_bytes.bytes(), clients.sizes.incomplete_per_shard));
             // This includes the permit that each shard holds for its next connection.
             for (free, max) in shard.listeners.lock().iter() {
                 all.extend(free.upgrade().map(|free| (CONNECTIONS, max - free.available_permits(), *max)));

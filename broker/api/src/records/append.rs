@@ -4,14 +4,11 @@ use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Acks, Receipt};
 use caudal_broker_runtime::mail::handle::Pending;
-use caudal_broker_state::Quota;
-use tokio::time::sleep;
 
 use super::batches;
 use super::counted::Ending;
 use super::partition::PartitionHandle;
 use crate::RequestContext;
-use crate::budget::sent_ahead::LOOK;
 use crate::limits::PRODUCE_CALL_BYTES_AT_ONCE;
 use crate::topics::locate;
 
@@ -26,15 +23,16 @@ pub struct Transaction<'a> {
 impl RequestContext {
     /// Waits for the caller's quota, and appends batches in their order. Returns the outcome of each, or nothing with
     /// [`Acks::None`]. An item that is an error already is counted, and becomes its own outcome.
+    ///
+    /// # Errors
+    /// `Throttled`: the request cannot wait for the quota. Nothing was written.
     pub async fn append(
         &self,
         mut batches: impl ExactSizeIterator<Item = Result<(PartitionHandle, Bytes), Refusal>>,
         acks: Acks,
         transaction: Option<Transaction<'_>>,
-    ) -> Vec<Result<Receipt, Refusal>> {
-        while let Some(delay) = self.quota_delay(Quota::ProduceBytes) {
-            sleep(delay.min(LOOK)).await;
-        }
+    ) -> Result<Vec<Result<Receipt, Refusal>>, Refusal> {
+        self.wait_for_produce_quota().await?;
         let mut outcomes = Vec::new();
         while batches.len() > 0 {
             let (mut begun, mut bytes) = (Vec::new(), 0);
@@ -49,7 +47,7 @@ impl RequestContext {
                 outcomes.extend(self.finish_append(batch, acks).await);
             }
         }
-        outcomes
+        Ok(outcomes)
     }
 
     /// Counts a batch that the listener rejects before it reaches a partition.

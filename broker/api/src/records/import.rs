@@ -12,11 +12,10 @@ use caudal_broker_runtime::views::watcher::Watcher;
 use caudal_broker_state::{IMPORT_SOURCE, Quota, Topic};
 use caudal_proto::batch::{self, Header};
 use caudal_proto::v1;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::Offset;
 use crate::RequestContext;
-use crate::budget::sent_ahead::LOOK;
 use crate::errors::{Refusal, check_count, invalid};
 use crate::limits::{BATCH_BYTES_CEILING, COPY_BELOW_BYTES, IMPORT_ORDER_WAIT_MS, ITEMS_PER_REQUEST_MAX};
 use crate::topics::locate;
@@ -40,9 +39,7 @@ impl RequestContext {
         }
         let view = locate::view(&self.views, locate::partition(&topic, request.partition)?)?;
         check_count("batches", request.batches.len(), ITEMS_PER_REQUEST_MAX)?;
-        while let Some(delay) = self.quota_delay(Quota::ProduceBytes) {
-            sleep(delay.min(LOOK)).await;
-        }
+        self.wait_for_produce_quota().await?;
         let mut batches = Vec::with_capacity(request.batches.len());
         for batch in request.batches {
             batches.push(self.check_imported(batch).await?);

@@ -12,7 +12,7 @@ impl RequestContext {
     /// Returns a receipt or an error for each item.
     ///
     /// # Errors
-    /// There are too many items, or `acks` is invalid.
+    /// There are too many items, `acks` is invalid, or too much waits for quotas.
     pub async fn produce(&self, request: v1::ProduceRequest) -> Result<v1::ProduceResponse, Refusal> {
         let acks = convert::acks(request.acks)?;
         check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
@@ -22,7 +22,7 @@ impl RequestContext {
             unfinished.extend(self.begin_routed_write(partition.id().topic)?);
             Ok((partition, batch))
         });
-        let outcomes = self.append(batches, acks, None).await;
+        let outcomes = self.append(batches, acks, None).await?;
         Ok(v1::ProduceResponse { results: outcomes.into_iter().map(convert::result).collect() })
     }
 }

@@ -14,7 +14,7 @@ use caudal_proto::batch::{Builder, Codec};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use crate::budget::clients::ByClient;
+use crate::budget::by_client::ByClient;
 use crate::budget::permits::Permits;
 use crate::errors::{invalid, shown};
 use crate::limits::{

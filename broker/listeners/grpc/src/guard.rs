@@ -325,7 +325,7 @@ mod tests {
             guarded.call(request).await.unwrap();
             let is_here = *heard.borrow() == Some(thread::current().id());
             assert_eq!(is_here, here, "{path}: {fields} fields");
-            assert_eq!(guarded.context.meter().partial_bytes.load(std::sync::atomic::Ordering::Relaxed), 0);
+            assert_eq!(guarded.context.meter().partial_bytes.bytes(), 0);
         }
     }
 }

@@ -10,13 +10,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
-use caudal_broker_api::budget::LOOK;
+use caudal_broker_api::budget::{Charge, LOOK};
 use caudal_broker_api::errors::{Refusal, invalid, partition_error};
 use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle, Receipt, convert};
 use caudal_proto::v1;
 use caudal_proto::v1::produce_stream_request::Message as Asked;
 use caudal_proto::v1::produce_stream_response::Message as Told;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
@@ -43,26 +42,15 @@ pub(crate) async fn serve(
     let mut stream = Stream::new(context, acks, outlet);
     stream.tell_opened();
     let (mut reading, mut end) = (true, Ok(()));
-    let window_bytes = stream.context.sizing().window_bytes(limits::STREAM_WINDOW_BYTES);
-    let mut window: Option<OwnedSemaphorePermit> = None;
     while reading || stream.appender.in_flight() > 0 {
         // Once for both uses: time gives a quota room.
         let has_room = stream.has_room();
-        // The decoder keeps the buffer of the last batch, which no other budget counts once that is answered.
-        let waiting_bytes =
-            window_bytes + if stream.appender.in_flight() == 0 { stream.last_bytes } else { 0 };
-        let is_waiting = reading && !has_room;
-        window.take_if(|permit| !is_waiting || permit.num_permits() != waiting_bytes as usize);
-        if is_waiting && window.is_none() {
-            match stream.context.reserve_window(waiting_bytes) {
-                Ok(permit) => window = Some(permit),
-                Err(refusal) => {
-                    // Frees what has arrived. The client repeats the batches that get no result.
-                    requests = None;
-                    (reading, end) = (false, Err(status(&refusal)));
-                    continue;
-                }
-            }
+        if let Err(refusal) = stream.count_wait(reading && !has_room) {
+            // Frees what has arrived. The client repeats the batches that get no result.
+            requests = None;
+            reading = false;
+            end = Err(status(&refusal));
+            continue;
         }
         tokio::select! {
             biased;
@@ -125,7 +113,10 @@ struct Stream {
     sequence: u64,
     /// The size of the last batch.
     last_bytes: u32,
-
+    /// Its memory while it is not being read.
+    window: Option<Charge>,
+    /// The same if its user's quota is the reason.
+    quota_wait: Option<Charge>,
     /// Bytes that are free again but not granted yet.
     ungranted: u64,
 }
@@ -142,6 +133,8 @@ impl Stream {
             tag_of,
             sequence: 0,
             last_bytes: 0,
+            window: None,
+            quota_wait: None,
             ungranted: 0,
         }
     }
@@ -163,6 +156,23 @@ impl Stream {
         self.appender.has_room()
             && self.has_room_for_answers()
             && self.context.quota_delay(Quota::ProduceBytes).is_none()
+    }
+
+    /// Reserves what the client can send while the stream is not being read, or frees that.
+    fn count_wait(&mut self, is_waiting: bool) -> Result<(), Refusal> {
+        // The decoder keeps the buffer of the last batch, which no other budget counts once that is answered.
+        let kept_bytes = if self.appender.in_flight() == 0 { self.last_bytes } else { 0 };
+        let bytes = (self.context.sizing().window_bytes(limits::STREAM_WINDOW_BYTES) + kept_bytes) as usize;
+        let is_above_quota = is_waiting && self.context.quota_delay(Quota::ProduceBytes).is_some();
+        self.quota_wait.take_if(|charge| !is_above_quota || charge.bytes() != bytes);
+        self.window.take_if(|charge| !is_waiting || charge.bytes() != bytes);
+        if is_above_quota && self.quota_wait.is_none() {
+            self.quota_wait = Some(self.context.reserve_quota_wait(bytes)?);
+        }
+        if is_waiting && self.window.is_none() {
+            self.window = Some(self.context.reserve_window(bytes)?);
+        }
+        Ok(())
     }
 
     fn has_room_for_answers(&self) -> bool {

@@ -34,7 +34,7 @@ pub(crate) async fn produce_in_transaction(
     check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
     let transaction = Transaction { id: &request.transactional_id, adds: true };
     let batches = request.items.into_iter().map(|item| batch_of(&context, item));
-    let outcomes = context.append(batches, Acks::All, Some(transaction)).await;
+    let outcomes = context.append(batches, Acks::All, Some(transaction)).await?;
     Ok(v1::ProduceResponse { results: outcomes.into_iter().map(convert::result).collect() })
 }
 

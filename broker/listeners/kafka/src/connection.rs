@@ -16,12 +16,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::access::{ClientConnection, Quota};
 use caudal_broker_api::budget::{LOOK, RequestSlot};
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::listener::{Alarm, Connection, ReplayThread, Task, is_replay_thread};
 use caudal_broker_api::records::Waiter;
-use caudal_kafka::{Api, Error, ErrorCode, Output, REQUEST_ELEMENTS_MAX, RequestHeader, request_size};
+use caudal_kafka::{
+    Api, Error, ErrorCode, Output, REQUEST_ELEMENTS_MAX, RequestHeader, produce_acks, request_size,
+};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::affinity::Reservation;
@@ -31,7 +33,7 @@ use super::limits::{
     WRITE_PIECES_MAX,
 };
 use super::produce::Produces;
-use super::throttle::Throttle;
+use super::throttle::{self, Throttle};
 use super::{Kafka, sasl, share, table};
 use crate::limits::LOGIN_MESSAGE_BYTES_MAX;
 use crate::permissions;
@@ -180,7 +182,7 @@ impl Session {
                 continue;
             }
             self.is_ending |= self.kafka.take_redirect();
-            if self.is_ending && is_answered && has_room {
+            if self.is_ending && is_answered && (has_room || (muted.is_some() && self.produces.is_unused())) {
                 return Ok(None);
             }
             let reads = !self.is_ending && next.is_none() && has_room;
@@ -251,8 +253,19 @@ impl Session {
     }
 
     /// How long the next request must wait for its user's quota. Until one arrives the socket is read, to notice a disconnect.
+    /// A large request waits before it is admitted, so that it takes no memory from other users.
     fn muted(&self) -> Option<Duration> {
-        if self.incoming.bytes.is_empty() { None } else { self.throttle.wait(&self.kafka.context) }
+        if self.incoming.bytes.is_empty() || self.incoming.is_admitted() {
+            return None;
+        }
+        // A client must not escape its throttle time by reconnecting. A request that has a response is rejected instead.
+        if self.produces.is_unused()
+            && let Some(excess) = throttle::excess(&self.kafka.context, Quota::ProduceBytes)
+            && produce_acks(&self.incoming.bytes) == Some(0)
+        {
+            return Some(excess);
+        }
+        self.throttle.wait(&self.kafka.context)
     }
 
     /// Begins a `Produce` request. Any other request is returned, to be answered after the earlier ones.

@@ -164,7 +164,7 @@ impl Partial {
         if std::mem::replace(&mut self.counted, counted) == counted {
             return Ok(());
         }
-        match self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(counted)) {
+        match self.slot.as_ref().map_or(Ok(()), |slot| slot.holds_admitted(counted)) {
             // The permit has set the request's memory aside.
             Err(Refusal::Throttled { .. }) if self.permit.is_some() => Ok(()),
             result => result,

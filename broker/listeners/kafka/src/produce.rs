@@ -4,7 +4,6 @@ mod pending;
 
 use bytes::{Buf, Bytes};
 use caudal_broker_api::access::Quota;
-use caudal_broker_api::budget::LOOK;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::records::{Acks, Append, Appended, Appender, PartitionHandle, Transaction};
 use caudal_broker_api::topics::PartitionId;
@@ -12,7 +11,6 @@ use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::produce::{Partition, PartitionResult, RecordError, Request, Topic};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
-use tokio::time::timeout;
 
 use self::pending::{Pending, PendingRequest, Place};
 use super::affinity::Streak;
@@ -99,7 +97,7 @@ impl Produces {
             1 => Some(Acks::Leader),
             _ => None,
         };
-        let quota = if self.is_unused() { Box::pin(check_quota(kafka, acks)).await } else { Ok(()) };
+        let quota = if self.is_unused() { check_quota(kafka, acks) } else { Ok(()) };
         let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0).min(PRODUCE_MS_MAX);
         let since_micros = kafka.context.clock().micros();
         self.pending.push_request(PendingRequest {
@@ -336,12 +334,10 @@ fn refuse(
 /// For the first request of a connection: a client must not escape its throttle time by reconnecting.
 ///
 /// # Errors
-/// The user is far above its quota. A request without a response waits instead.
-async fn check_quota(kafka: &Kafka, acks: Option<Acks>) -> Result<(), Refusal> {
-    while throttle::excess(&kafka.context, Quota::ProduceBytes).is_some() {
-        if acks != Some(Acks::None) || timeout(LOOK, kafka.context.stopping()).await.is_ok() {
-            return Err(Refusal::Throttled { limit: "the user's quota of produced bytes" });
-        }
+/// The user is far above its quota. A request without a response has waited instead, before it was read.
+fn check_quota(kafka: &Kafka, acks: Option<Acks>) -> Result<(), Refusal> {
+    if acks != Some(Acks::None) && throttle::excess(&kafka.context, Quota::ProduceBytes).is_some() {
+        return Err(Refusal::Throttled { limit: "the user's quota of produced bytes" });
     }
     Ok(())
 }

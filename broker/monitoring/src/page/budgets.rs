@@ -26,7 +26,7 @@ pub(super) fn write(
     let sizing = broker.views.sizing;
     let uncommitted: u64 = stats.iter().map(|shard| shard.uncommitted_bytes).sum();
     budget("uncommitted", uncommitted as usize, sizing.shard_memory().uncommitted_bytes as usize, shards);
-    let partial = meters.shards.iter().map(|shard| shard.partial_bytes.load(Relaxed)).sum();
+    let partial = meters.shards.iter().map(|shard| shard.partial_bytes.bytes()).sum();
     let sizes = Sizes::new(sizing);
     budget("incomplete_requests", partial, sizes.requests.broker.min(shards * sizes.incomplete_per_shard), 1);
     let outstanding = meters.shards.iter().map(|shard| shard.stalls.unread.bytes()).sum();

@@ -1,23 +1,48 @@
-//! Counts the memory that clients hold, and makes them wait at its limit.
+//! The counter behind every budget for the memory that clients hold. It makes them wait at its limit.
 
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicIsize, Ordering};
-use std::task::Waker;
+use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering};
+use std::task::{Poll, Waker};
 
 use parking_lot::Mutex;
 
 use crate::limits;
 
-/// The memory of one connection or one client: unread answers, or incompletely received messages.
+/// The bytes that a connection, a client, a user or the whole broker holds for one purpose.
 #[derive(Debug)]
 pub struct Outstanding {
     /// From this many bytes on, others wait.
     max: usize,
     /// The sum over all shards may be negative for a moment, because two threads of one shard may report in any order.
     bytes: AtomicIsize,
-    waiting: Mutex<Vec<Waker>>,
+    /// By the address of their task, so that one which is woken for other reasons does not grow this.
+    waiting: Mutex<BTreeMap<usize, Waker>>,
+    has_waiting: AtomicBool,
+    /// Orders the callers of [`Outstanding::charge`], so that small charges cannot keep a large one waiting.
+    turn: tokio::sync::Mutex<()>,
     /// Set for a client's bytes on one shard: those on all shards.
     all: Option<Arc<Outstanding>>,
+}
+
+/// Bytes that count until this is dropped.
+#[derive(Debug)]
+pub struct Charge {
+    counter: Arc<Outstanding>,
+    bytes: usize,
+}
+
+impl Charge {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.counter.release(self.bytes);
+    }
 }
 
 impl Default for Outstanding {
@@ -30,13 +55,25 @@ impl Default for Outstanding {
 impl Outstanding {
     /// From `max` bytes on, others wait.
     pub fn new(max: usize) -> Outstanding {
-        Outstanding { max, bytes: AtomicIsize::new(0), waiting: Mutex::default(), all: None }
+        Outstanding {
+            max,
+            bytes: AtomicIsize::new(0),
+            waiting: Mutex::default(),
+            has_waiting: AtomicBool::new(false),
+            turn: tokio::sync::Mutex::default(),
+            all: None,
+        }
     }
 
     /// A client's bytes on one shard. They are added to `all` in whole steps of [`limits::CLIENT_STEP_BYTES`], so that small
     /// requests do not write to shared memory.
     pub fn on_one_shard(all: Arc<Outstanding>) -> Outstanding {
-        Outstanding { max: all.max, bytes: AtomicIsize::new(0), waiting: Mutex::default(), all: Some(all) }
+        let max = all.max;
+        Outstanding { all: Some(all), ..Outstanding::new(max) }
+    }
+
+    pub fn limit(&self) -> usize {
+        self.max
     }
 
     /// The number of bytes; those on other shards are counted in whole steps.
@@ -50,28 +87,57 @@ impl Outstanding {
         self.all.as_deref().unwrap_or(self).bytes() >= self.max
     }
 
-    /// Wakes the tasks that wait in [`Outstanding::has_room`].
-    pub fn wake_all(&self) {
-        let waiting = std::mem::take(&mut *self.all.as_deref().unwrap_or(self).waiting.lock());
-        waiting.into_iter().for_each(Waker::wake);
-    }
-
-    /// Wakes the task with the others that wait, although there may be room.
-    pub fn register(&self, waker: &Waker) {
-        self.all.as_deref().unwrap_or(self).waiting.lock().push(waker.clone());
+    fn wake_all(&self) {
+        let mut waiting = self.waiting.lock();
+        self.has_waiting.store(false, Ordering::SeqCst);
+        let wakers = std::mem::take(&mut *waiting);
+        drop(waiting);
+        wakers.into_values().for_each(Waker::wake);
     }
 
     /// Whether there is room for more; if not, the waker is woken when there is.
     pub fn has_room(&self, waker: &Waker) -> bool {
+        self.has_room_for(1, waker)
+    }
+
+    /// The same for a known size.
+    pub fn has_room_for(&self, bytes: usize, waker: &Waker) -> bool {
         if let Some(all) = &self.all {
-            return all.has_room(waker);
+            return all.has_room_for(bytes, waker);
         }
-        if self.bytes() < self.max {
+        if self.bytes() + bytes <= self.max {
             return true;
         }
-        self.waiting.lock().push(waker.clone());
+        let mut waiting = self.waiting.lock();
+        let _replaced = waiting.insert(waker.data().addr(), waker.clone());
+        self.has_waiting.store(true, Ordering::SeqCst);
+        drop(waiting);
         // Bytes released before the waker was in the list would not wake it.
-        self.bytes() < self.max
+        self.bytes() + bytes <= self.max
+    }
+
+    /// Adds bytes if they fit within the limit.
+    pub fn try_charge(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
+        assert!(self.all.is_none(), "invariant: only an exact counter is charged");
+        let grown =
+            |used: isize| Some(used + bytes.cast_signed()).filter(|sum| *sum <= self.max.cast_signed());
+        self.bytes.fetch_update(Ordering::SeqCst, Ordering::SeqCst, grown).ok()?;
+        Some(Charge { counter: Arc::clone(self), bytes })
+    }
+
+    /// Waits until the bytes fit, after earlier callers. More than the limit count as the limit, so they are admitted alone.
+    pub async fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
+        let bytes = bytes.min(self.max);
+        let _turn = self.turn.lock().await;
+        poll_fn(|cx| {
+            while self.has_room_for(bytes, cx.waker()) {
+                if let Some(charge) = self.try_charge(bytes) {
+                    return Poll::Ready(charge);
+                }
+            }
+            Poll::Pending
+        })
+        .await
     }
 
     /// Adds bytes.
@@ -102,7 +168,7 @@ impl Outstanding {
         if let Some(all) = &self.all {
             let whole = |bytes: isize| bytes - bytes.rem_euclid(limits::CLIENT_STEP_BYTES.cast_signed());
             all.grow(whole(before + by) - whole(before));
-        } else if by < 0 && before >= self.max.cast_signed() {
+        } else if by < 0 && self.has_waiting.load(Ordering::SeqCst) && !self.is_full() {
             self.wake_all();
         }
     }
@@ -110,7 +176,31 @@ impl Outstanding {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+    use std::task::Context;
+
     use super::*;
+
+    #[tokio::test]
+    async fn charges_wait_in_order_and_an_oversized_one_is_admitted_alone() {
+        let counter = Arc::new(Outstanding::new(10));
+        let mut cx = Context::from_waker(Waker::noop());
+        let first = counter.try_charge(4).unwrap();
+        assert!(counter.try_charge(7).is_none());
+        let mut oversized = pin!(counter.charge(99));
+        let mut small = pin!(counter.charge(1));
+        for _ in 0..3 {
+            assert!(
+                oversized.as_mut().poll(&mut cx).is_pending() && small.as_mut().poll(&mut cx).is_pending()
+            );
+        }
+        assert_eq!(counter.waiting.lock().len(), 1);
+        drop(first);
+        assert!(counter.waiting.lock().is_empty(), "a release below the limit wakes too");
+        assert_eq!(oversized.await.bytes(), 10);
+        assert_eq!(small.await.bytes(), 1);
+        assert_eq!(counter.bytes(), 0);
+    }
 
     #[test]
     fn what_a_client_has_on_all_shards_is_one_sum_that_hears_of_steps() {

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_runtime::net::tls::Mode;
-use caudal_broker_state::Quota;
 use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::PartitionError;
-use tokio::time::sleep;
 use tonic::codegen::http::HeaderMap;
 
 use super::Endpoint;
@@ -203,9 +201,7 @@ impl SignedDelivery {
         let slot = context.slot().expect("invariant: a delivery that has begun has a slot");
         // The body is copied into a batch.
         slot.expands(body.len())?;
-        if let Some(delay) = context.security.charge(&context.caller, Quota::Requests, 1) {
-            sleep(delay).await;
-        }
+        context.apply_quotas().await?;
         let topic = context.find_topic(topic_ref(&endpoint.config.topic)).await?;
         let Some(id) = event.id else {
             let source = endpoint.scheme.id;

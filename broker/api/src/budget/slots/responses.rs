@@ -2,12 +2,12 @@
 //! smaller responses from a reserve (ADR 61).
 
 use std::future::poll_fn;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::SeqCst;
 use std::task::{Poll, Waker};
 
+use caudal_broker_runtime::meters::outstanding::Outstanding;
+
 use super::{RequestSlot, have_room};
-use crate::limits::{ORDINARY_REQUEST_BYTES, RESPONSE_RESERVE_BYTES_PER_CONNECTION};
+use crate::limits::RESPONSE_RESERVE_BYTES_PER_CONNECTION;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Pool {
@@ -57,21 +57,17 @@ impl RequestSlot {
 
     /// The same for a response of which `bytes` are known.
     fn admit_size(&self, bytes: usize, waker: &Waker) -> bool {
-        // The waker is registered only for a wait: the list is not emptied while the budget stays full.
-        let mut pool = self.available_pool(bytes);
-        if pool.is_none() {
-            pool = if self.share.answers.has_room(waker) && self.slots.responses.has_room(waker) {
-                Some(Pool::Budget)
-            } else {
-                if !self.fits_broker_reserve(bytes.min(ORDINARY_REQUEST_BYTES)) {
-                    // Other clients free that reserve, and do not know this client's list.
-                    self.slots.responses.register(waker);
-                }
-                // The reserve is checked again, because a release before the registration has woken nothing.
-                self.available_pool(bytes)
-            };
-        }
-        let Some(pool) = pool else { return false };
+        // The waker is left with the budget only for a wait: that keeps its wakers as long as it stays full.
+        let pool = if self.is_budget_full() && self.fits_reserve(bytes, waker) {
+            Pool::Reserve
+        } else if self.share.answers.has_room(waker) && self.slots.responses.has_room(waker) {
+            Pool::Budget
+        } else if self.fits_reserve(bytes, waker) {
+            // The budget has filled up just now.
+            Pool::Reserve
+        } else {
+            return false;
+        };
         self.charges.lock().pool = pool;
         true
     }
@@ -109,25 +105,14 @@ impl RequestSlot {
         self.replace(&mut self.charges.lock().sending, Charge::default());
     }
 
-    fn available_pool(&self, bytes: usize) -> Option<Pool> {
-        if !self.is_budget_full() {
-            return Some(Pool::Budget);
-        }
-        let has_own_reserve = self.reserves().iter().all(|(used, max)| used.load(SeqCst) < *max);
-        (has_own_reserve && self.fits_broker_reserve(bytes)).then_some(Pool::Reserve)
+    fn fits_reserve(&self, bytes: usize, waker: &Waker) -> bool {
+        self.reserves().iter().all(|reserve| reserve.has_room(waker))
+            && self.slots.clients.response_reserve.has_room_for(bytes + 1, waker)
     }
 
-    fn fits_broker_reserve(&self, bytes: usize) -> bool {
-        let clients = &self.slots.clients;
-        clients.reserved_responses.load(SeqCst) + bytes < clients.sizes.response_reserve.broker
-    }
-
-    /// The usage and the limit of the reserve, for the connection and for its client.
-    fn reserves(&self) -> [(&AtomicUsize, usize); 2] {
-        [
-            (&self.origin.reserved_responses, RESPONSE_RESERVE_BYTES_PER_CONNECTION),
-            (&self.share.memory.reserved_responses, self.slots.clients.sizes.response_reserve.client),
-        ]
+    /// The reserves of the connection and of its client.
+    fn reserves(&self) -> [&Outstanding; 2] {
+        [&self.origin.response_reserve, &self.share.memory.response_reserve]
     }
 
     fn replace(&self, charge: &mut Charge, new: Charge) {
@@ -138,38 +123,20 @@ impl RequestSlot {
         self.share.answers.change(from, to);
         self.slots.responses.change(from, to);
         let [from, to] = bytes_in(Pool::Reserve);
-        let mut has_freed = self.charge_broker_reserve(from, to);
-        for (used, max) in self.reserves() {
-            if to > from {
-                used.fetch_add(to - from, SeqCst);
-            } else if to < from && used.fetch_sub(from - to, SeqCst) >= max {
-                has_freed = true;
-            }
+        for reserve in self.reserves() {
+            reserve.change(from, to);
         }
-        if has_freed {
-            self.share.answers.wake_all();
-            self.slots.responses.wake_all();
-        }
-    }
-
-    /// Returns whether a response that waits may fit now.
-    fn charge_broker_reserve(&self, from: usize, to: usize) -> bool {
         // Only a single large batch exceeds this size unannounced. It is in the page cache, and must not stop all other clients.
         let [from, to] = [from, to].map(|bytes| bytes.min(RESPONSE_RESERVE_BYTES_PER_CONNECTION));
-        let clients = &self.slots.clients;
-        if to > from {
-            clients.reserved_responses.fetch_add(to - from, SeqCst);
-        }
-        to < from && {
-            let before = clients.reserved_responses.fetch_sub(from - to, SeqCst);
-            before + ORDINARY_REQUEST_BYTES >= clients.sizes.response_reserve.broker
-        }
+        self.slots.clients.response_reserve.change(from, to);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering::SeqCst;
     use std::task::Wake;
 
     use super::super::tests::{origin, slots, small_shards};
@@ -240,7 +207,7 @@ mod tests {
             assert!(next.admit(&waker) && next.uses_reserve());
             drop((paused, held));
             assert!(next.admit(&waker) && !next.uses_reserve());
-            assert_eq!(next.reserves().map(|(used, _)| used.load(SeqCst)), [0, 0]);
+            assert_eq!(next.reserves().map(Outstanding::bytes), [0, 0]);
             assert_eq!(slots.meter.stalls.unread.bytes(), 0);
         }
     }

@@ -90,7 +90,7 @@ async fn a_listener_that_checks_nothing_cannot_write_for_a_stranger() {
     let context = RequestContext { security: Arc::new(security), ..context };
     let streamed = Appender::new(&context).submit(&context, (), &partition, batch(1), Acks::All).await;
     assert!(matches!(streamed, Err(Refusal::Access(_))), "{streamed:?}");
-    let single = context.append([Ok((partition, batch(1)))].into_iter(), Acks::All, None).await;
+    let single = context.append([Ok((partition, batch(1)))].into_iter(), Acks::All, None).await.unwrap();
     assert!(matches!(single[..], [Err(Refusal::Access(_))]), "{single:?}");
     assert!(calls.try_recv().is_err(), "nothing has reached the shard");
 }

@@ -1,0 +1,64 @@
+//! Delays the requests of a user who is above a quota, and bounds the memory that they take from other users (ADR 75).
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::Quota;
+use tokio::time::sleep;
+
+use super::{Charge, LOOK};
+use crate::RequestContext;
+use crate::limits::OPEN_REQUEST_BYTES;
+
+pub(super) const ABOVE_QUOTA: Refusal =
+    Refusal::Throttled { limit: "the memory for requests that exceed their user's quota" };
+
+impl RequestContext {
+    /// Called once for each request over HTTP, as soon as its user is known. Waits for the quota of requests.
+    ///
+    /// # Errors
+    /// `Throttled`: too much waits already.
+    pub(crate) async fn apply_quotas(&self) -> Result<(), Refusal> {
+        if let Some(slot) = self.slot()
+            && let Some((user, burst_bytes)) = self.security.produce_allowance(&self.caller)
+        {
+            // Only a partition's leader knows whether the user is above the quota. But each leader accepts one burst at most, so
+            // anything more would wait there. A request is in memory twice: as it arrived, and as batches.
+            let accepted = burst_bytes.saturating_mul(2 * self.views.catalog().members().len());
+            slot.count_for_user(
+                user,
+                accepted.saturating_add(self.slots.clients.sizes.above_quota_per_user),
+            )?;
+        }
+        // A rejected request is not charged, or its retries would extend the delay without end.
+        let _memory = self.reserve_if_delayed(Quota::Requests)?;
+        if let Some(delay) = self.security.charge(&self.caller, Quota::Requests, 1) {
+            sleep(delay).await;
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// `Throttled`: too much waits already.
+    pub(crate) async fn wait_for_produce_quota(&self) -> Result<(), Refusal> {
+        let Some(_memory) = self.reserve_if_delayed(Quota::ProduceBytes)? else { return Ok(()) };
+        while let Some(delay) = self.quota_delay(Quota::ProduceBytes) {
+            sleep(delay.min(LOOK)).await;
+        }
+        Ok(())
+    }
+
+    /// Counts memory that is held while the caller waits for a quota.
+    ///
+    /// # Errors
+    /// `Throttled`: too much waits already.
+    pub fn reserve_quota_wait(&self, bytes: usize) -> Result<Charge, Refusal> {
+        self.slots.clients.quota_waits.try_charge(bytes).ok_or(ABOVE_QUOTA)
+    }
+
+    fn reserve_if_delayed(&self, quota: Quota) -> Result<Option<Charge>, Refusal> {
+        if self.quota_delay(quota).is_none() {
+            return Ok(None);
+        }
+        let bytes = self.slot().map_or(0, |slot| OPEN_REQUEST_BYTES + slot.request_bytes());
+        self.reserve_quota_wait(bytes).map(Some)
+    }
+}
