@@ -72,6 +72,9 @@ pub const STEP_BYTES: usize = 16 * 1024;
 /// busy connection has a buffer of this size.
 pub const HTTP2_FRAME_BYTES_MAX: u32 = 256 * 1024;
 
+/// The last frame of a message counts as read once the HTTP library has queued it, up to this size. Watching costs one more frame.
+pub const UNWATCHED_FRAME_BYTES_MAX: usize = 256 * 1024;
+
 /// The header lists of one request.
 pub const HTTP2_HEADERS_BYTES_MAX: u32 = 16 * 1024;
 

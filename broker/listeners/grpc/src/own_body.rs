@@ -10,6 +10,8 @@ use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::{Response, Status};
 
+use super::last_byte::LastByte;
+
 /// An extension must be `Clone` and `Sync`.
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Body>>);
@@ -24,9 +26,11 @@ pub(super) fn response<T, M: WithBatches>(
     response
 }
 
-/// Gives a response the body that its method has made, if there is one.
+/// Gives a response the body that its method has made, if there is one, and wraps any body in [`LastByte`].
 pub(super) fn replace(response: &mut http::Response<Body>) {
     if let Some(OwnBody(own)) = response.extensions_mut().remove() {
         std::mem::swap(response.body_mut(), &mut own.lock());
     }
+    let body = std::mem::replace(response.body_mut(), Body::empty());
+    *response.body_mut() = Body::new(LastByte::new(body));
 }
