@@ -286,7 +286,7 @@ fn run_boxed(
         folder,
         fs,
     };
-    let listeners = (ports.by_shard(&broker.transport, broker.connections), others);
+    let listeners = (ports.by_shard(&broker.transport, broker.connections, sizing), others);
     let threads = Shards::start(&broker, meta, logs, listeners, &http_server.state)?;
     let bound = (grpc, peer, http_server.address, kafka_address);
     waiting.spawn(threads.upkeep.clone().run());
@@ -429,7 +429,7 @@ struct Broker {
     transport: Arc<Transport>,
     cluster_questions: Arc<ClusterQuestions>,
     identity: Identity,
-    /// How many connections one listener may have at a time.
+    /// How many connections all listeners together may have at a time.
     connections: usize,
     replica_limit: ReplicaLimit,
 }

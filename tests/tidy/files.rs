@@ -20,6 +20,7 @@ const UNSAFE: &[(&str, &str)] = &[
     ("broker/fs/src/mmap.rs", "a file that is mapped can change"),
     ("broker/fs/src/platform/linux.rs", "system calls that no dependency makes safe"),
     ("broker/runtime/src/host/memory.rs", "calls of the C library that no crate makes safe"),
+    ("broker/runtime/src/net/socket/buffer_options.rs", "socket options that no dependency offers"),
     ("broker/runtime/src/net/socket/tracking.rs", "it resets the sockets of a blocked thread"),
     ("tests/harness/counting.rs", "an allocator that counts"),
 ];

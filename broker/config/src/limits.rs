@@ -11,8 +11,11 @@ pub const MEMORY_DEFAULT_PART: u64 = 2;
 /// By default a broker has at most one shard for this much memory. With less, the smallest budgets of its shards would exceed it.
 pub const MEMORY_BYTES_PER_SHARD: u64 = 32 * 1024 * 1024;
 
-/// The memory that is allowed for one connection without requests.
-pub const CONNECTION_BYTES: usize = 16 * 1024;
+/// The broker accepts one connection for each this many bytes of `memory_bytes`. An idle connection needs less.
+pub const CONNECTION_BYTES: u64 = 48 * 1024;
+
+/// Large socket buffers may hold this part of `memory_bytes`. They are kernel memory, which comes out of the page cache.
+pub const SOCKET_MEMORY_PART: u64 = 4;
 
 /// With less memory than this, HTTP/2 windows are smaller in proportion.
 pub const FULL_WINDOWS_MEMORY_BYTES: u64 = 1024 * 1024 * 1024;

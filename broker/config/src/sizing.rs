@@ -8,7 +8,7 @@ use crate::limits::{
     CATCH_UP_BYTES, CATCH_UP_READS_AT_ONCE, CLEANERS_MAX, CONNECTION_BYTES, FULL_WINDOWS_MEMORY_BYTES,
     INFLATE_BYTES_MAX, KEY_MAP_BYTES, MEMORY_BYTES, MEMORY_BYTES_PER_SHARD, PEER_BACKLOG_BYTES_MAX,
     PEER_BUFFER_BYTES_MIN, PEER_CONTROL_BACKLOG_BYTES_MAX, PEER_QUEUE_BYTES_MAX, POOL_THREADS_MAX,
-    READER_THREADS, SHARDS_PER_CLEANER, UPLOAD_BYTES, UPLOAD_WORKERS,
+    READER_THREADS, SHARDS_PER_CLEANER, SOCKET_MEMORY_PART, UPLOAD_BYTES, UPLOAD_WORKERS,
 };
 
 /// A part of the memory, in sixty-fourths.
@@ -25,6 +25,7 @@ impl Share {
     pub const DECOMPRESSION: Share = Share(8);
     /// The HTTP/2 windows of producers that have to wait.
     pub const WINDOWS: Share = Share(4);
+    /// Left free for the state of connections. Thousands of them also use what the other shares leave.
     pub const CONNECTIONS: Share = Share(4);
     /// The state of open requests and streams.
     pub const STREAMS: Share = Share(4);
@@ -78,9 +79,14 @@ impl Sizing {
         ShardMemory::new(uncommitted_bytes, self.bytes_per_shard(Share::RECENT_ENTRIES))
     }
 
-    /// The connections of one listener, on all shards.
+    /// The connections of all listeners, on all shards.
     pub fn connections(&self) -> usize {
-        self.bytes(Share::CONNECTIONS) / CONNECTION_BYTES
+        usize::try_from(self.memory_bytes / CONNECTION_BYTES).unwrap_or(usize::MAX)
+    }
+
+    /// What the kernel may hold in the large socket buffers of those connections.
+    pub fn socket_bytes(&self) -> usize {
+        usize::try_from(self.memory_bytes / SOCKET_MEMORY_PART).unwrap_or(usize::MAX)
     }
 
     /// An HTTP/2 window that has the size `full` if the memory is enough.

@@ -63,8 +63,27 @@ pub const CLIENT_STEP_BYTES: usize = 256 * 1024;
 /// A new connection that has not begun its protocol within this time is closed.
 pub const HANDSHAKE_MS: u64 = 10_000;
 
-/// Connections of one shard. Further ones wait in the kernel's queue.
+/// Connections for each shard and listener, which all of them pool. Further ones wait in the kernel's queue.
 pub const CONNECTIONS_PER_SHARD_MAX: usize = 16 * 1024;
+
+/// Connections that each listener has outside that pool, so that an operator can reach a full broker. They use reserved descriptors.
+pub const CONNECTIONS_RESERVED_PER_LISTENER: usize = 16;
+
+/// One read of an HTTP/1 connection. hyper doubles its buffer whenever a read fills it, and keeps it while the connection is idle,
+/// so this is just below a power of two. hyper's own limit would also apply to the request's head.
+pub const HTTP1_READ_BYTES_MAX: u64 = 16 * 1024 - 1;
+
+/// What a socket may always buffer in each direction. It is the initial size of a receive buffer on Linux.
+pub const SOCKET_BUFFER_BYTES_MIN: usize = 128 * 1024;
+
+/// A socket's buffer is measured after this many bytes, so that small requests need no additional system call.
+pub const SOCKET_SAMPLE_BYTES: usize = 64 * 1024;
+
+/// A client is distant from this round-trip time on, at which a window of 1 MiB allows 500 MB/s.
+pub const DISTANT_ROUND_TRIP: std::time::Duration = std::time::Duration::from_millis(2);
+
+/// The receive buffer that is enough for a client that is not distant.
+pub const NEARBY_BUFFER_BYTES: usize = 1024 * 1024;
 
 /// How often a broker looks at its clock.
 pub const CLOCK_LOOK_MS: u64 = 100;

@@ -19,7 +19,9 @@ use crate::log::Fatal;
 use crate::runtime::host::system_limits;
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::meters::ShardMeter;
-use crate::runtime::net::accepting::{ClientListener, ClientSockets, ConnectionLimit, FromBrokers};
+use crate::runtime::net::accepting::{
+    ClientListener, ClientSockets, ConnectionLimit, FromBrokers, SocketMemory,
+};
 use crate::runtime::net::listener;
 use crate::runtime::net::peers::Transport;
 use crate::runtime::net::tls::{Acceptor, Tls};
@@ -86,12 +88,10 @@ impl Ports {
         all
     }
 
-    /// How many connections each endpoint may have at a time on all shards, if the process may open this many files.
-    pub(super) fn connections_each(&self, files: u64, sizing: Sizing) -> usize {
-        let shards = sizing.shards as usize;
-        let by_files = system_limits::connections(files, self.0.len() as u32);
-        // Each shard holds a permit for its next connection, so a listener needs more than that.
-        by_files.min(sizing.connections()).min(shards * CONNECTIONS_PER_SHARD_MAX).max(2 * shards)
+    /// How many connections all endpoints together may have at a time, if the process may open this many files.
+    pub(super) fn connections(&self, files: u64, sizing: Sizing) -> usize {
+        let by_shards = self.0.len() * sizing.shards as usize * CONNECTIONS_PER_SHARD_MAX;
+        system_limits::connections(files).min(sizing.connections()).min(by_shards)
     }
 
     /// Tells gRPC clients what the broker waits for. Returns only if it cannot do so. It begins after a delay, so that the clients
@@ -117,17 +117,20 @@ impl Ports {
             .map_or(io::ErrorKind::BrokenPipe.into(), |ended| ended.unwrap_or_else(io::Error::other))
     }
 
-    /// The sockets of each shard. Each endpoint may have `max` connections at a time, on all shards together.
-    pub(super) fn by_shard(self, transport: &Transport, max: usize) -> Vec<Listeners> {
+    /// The sockets of each shard. All endpoints and shards share `max` connections.
+    pub(super) fn by_shard(self, transport: &Transport, max: usize, sizing: Sizing) -> Vec<Listeners> {
+        let pool = ConnectionLimit::new(max);
+        let memory = SocketMemory::new(sizing.socket_bytes());
         let of_shard = |_| Listeners {
             sockets: Vec::new(),
             tls: Arc::clone(transport.directory().tls()),
             from_brokers: transport.forwarding(),
             tracked: Arc::clone(transport.client_sockets()),
+            memory: Arc::clone(&memory),
         };
         let mut shards: Vec<Listeners> = self.0[0].sockets.iter().map(of_shard).collect();
         for Port { listener, endpoint, sockets, .. } in self.0 {
-            let limit = ConnectionLimit::new(max);
+            let limit = pool.for_listener();
             for (shard, socket) in shards.iter_mut().zip(sockets) {
                 shard.sockets.push((Arc::clone(&listener), endpoint, socket, limit.clone()));
             }
@@ -174,6 +177,7 @@ fn client_listener(
         meter,
         brokers: None,
         sockets: Arc::default(),
+        memory: None,
     }
 }
 
@@ -183,6 +187,7 @@ pub(super) struct Listeners {
     tls: Arc<Tls>,
     from_brokers: Arc<FromBrokers>,
     tracked: Arc<ClientSockets>,
+    memory: Arc<SocketMemory>,
 }
 
 impl Listeners {
@@ -201,6 +206,7 @@ impl Listeners {
             let accepted = ClientListener {
                 brokers: from_brokers.take(),
                 sockets: Arc::clone(&self.tracked),
+                memory: Some(Arc::clone(&self.memory)),
                 ..clients
             }
             .accept(Arc::clone(life));

@@ -27,9 +27,9 @@ impl Resources {
         Resources { cores, memory, files: system_limits::raise_files(), sizing }
     }
 
-    /// Returns the connections of each listener and the replicas of the broker, and logs them with all other sizes.
+    /// Returns the connections and the replicas of the broker, and logs them with all other sizes.
     pub(super) fn derive_limits(&self, ports: &Ports) -> (usize, ReplicaLimit) {
-        let connections = ports.connections_each(self.files, self.sizing);
+        let connections = ports.connections(self.files, self.sizing);
         let replicas = system_limits::replicas(self.files, system_limits::memory_maps());
         self.log(connections, replicas.most);
         (connections, replicas)

@@ -89,7 +89,7 @@ pub(crate) struct Security {
 }
 
 impl Security {
-    /// `connections` is how many one listener may have on all shards.
+    /// `connections` is how many all listeners together may have.
     pub(crate) fn new(
         mode: Mode,
         views: Arc<Views>,

@@ -31,7 +31,8 @@ pub(crate) fn incoming(
     connections: Accepted,
     register: impl Fn(&Connection) -> ClientConnection,
 ) -> impl Stream<Item = io::Result<GrpcConnection>> {
-    let wrap = move |io: Connection| {
+    let wrap = move |mut io: Connection| {
+        io.limit_http1_reads();
         let preface = if io.has_negotiated_http2() { PREFACE } else { &[] };
         GrpcConnection {
             client: Arc::new(register(&io)),

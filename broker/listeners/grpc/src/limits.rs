@@ -53,9 +53,6 @@ pub const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 /// The stream window for distant clients. It equals Linux's largest default send buffer, so TCP is the limit instead.
 pub const LARGE_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 
-/// A client is distant from this round-trip time on, at which [`STREAM_WINDOW_BYTES`] allows 500 MB/s.
-pub const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(2);
-
 /// While this many produce streams of a shard have large windows, new connections get the normal ones.
 pub const LARGE_WINDOWS_MAX: usize = 16;
 

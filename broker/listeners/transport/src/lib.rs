@@ -63,10 +63,11 @@ pub fn serve(
 async fn serve_connection(
     handler: Arc<dyn Handler>,
     client: Arc<ClientConnection>,
-    connection: Connection,
+    mut connection: Connection,
     context: Arc<RequestContext>,
     mut shutdown: watch::Receiver<()>,
 ) {
+    connection.limit_http1_reads();
     let sizing = context.sizing();
     let redirected = Arc::new(Notify::new());
     let service = service_fn(|request: Request<Incoming>| -> Task<Result<_, Infallible>> {

@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits;
 
-/// A start warns if a listener may have fewer connections than this: a service of many processes needs as many.
+/// A start warns if the broker may have fewer connections than this: a service of many processes needs as many.
 const CONNECTIONS_FEW: usize = 1000;
 
 /// Raises the limit of open files as far as this process may. Returns the limit.
@@ -44,18 +44,18 @@ pub fn memory_maps() -> u64 {
     limit.ok().and_then(|limit| limit.trim().parse().ok()).unwrap_or(u64::MAX)
 }
 
-/// How many connections each listener may have beside the logs' files.
-pub fn connections(files: u64, listeners: u32) -> usize {
+/// How many connections all listeners together may have, in addition to the logs' files.
+pub fn connections(files: u64) -> usize {
     let spare = spare(files).max(limits::FILES_RESERVED / 2) - for_logs(files);
-    let each = usize::try_from(spare / u64::from(listeners.max(1))).unwrap_or(usize::MAX);
-    if each < CONNECTIONS_FEW {
+    let connections = usize::try_from(spare).unwrap_or(usize::MAX);
+    if connections < CONNECTIONS_FEW {
         tracing::warn!(
             files,
-            connections_per_listener = each,
+            max_connections = connections,
             "the open file limit is low, which limits the number of connections: raise ulimit -n (LimitNOFILE)"
         );
     }
-    each
+    connections
 }
 
 /// How many replicas a broker with these limits can have.
@@ -103,8 +103,8 @@ mod tests {
 
     #[test]
     fn logs_and_connections_share_the_files() {
-        assert_eq!(connections(limits::FILES_RESERVED + 3000, 2), 750);
-        assert_eq!(connections(10, 4), (limits::FILES_RESERVED / 8) as usize);
+        assert_eq!(connections(limits::FILES_RESERVED + 3000), 1500);
+        assert_eq!(connections(10), (limits::FILES_RESERVED / 2) as usize);
         assert_eq!(replicas(u64::MAX, u64::MAX), ReplicaLimit::default());
         let few = replicas(limits::FILES_RESERVED + 3000, 65_530);
         assert_eq!(few.most, 1500);

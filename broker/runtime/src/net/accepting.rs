@@ -1,6 +1,6 @@
 //! Accepts connections within the limits of their listener, and passes them to its server when they have begun their protocol.
 
-mod clients;
+mod limit;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::sleep;
 
-use self::clients::Clients;
-pub(super) use self::clients::Room;
+pub use self::limit::ConnectionLimit;
+pub(super) use self::limit::Room;
 use super::connections::{Connection, Counted};
-pub use super::socket::ClientSockets;
+pub use super::socket::{ClientSockets, SocketMemory};
 use super::socket::{Role, Socket, Tracked};
 use super::tls::{Acceptor, Detached, Proof, Stream};
 use crate::lifecycle::{Lifecycle, Phase};
@@ -107,25 +107,6 @@ impl FromBrokers {
 /// Where a server gets its connections.
 pub type Accepted = mpsc::Receiver<io::Result<Connection>>;
 
-/// The connections that one listener may have at a time, on all shards; others wait in the kernel. One client may have half of
-/// them, and further ones are closed.
-#[derive(Debug, Clone)]
-pub struct ConnectionLimit {
-    max: usize,
-    permits: Arc<Semaphore>,
-    clients: Arc<Clients>,
-}
-
-impl ConnectionLimit {
-    pub fn new(max: usize) -> ConnectionLimit {
-        ConnectionLimit {
-            max,
-            permits: Arc::new(Semaphore::new(max)),
-            clients: Clients::new(max.div_ceil(2)),
-        }
-    }
-}
-
 /// One socket that clients connect to.
 #[derive(Debug)]
 pub struct ClientListener {
@@ -139,6 +120,8 @@ pub struct ClientListener {
     pub brokers: Option<Arc<FromBrokers>>,
     /// Where the socket and its connections are tracked.
     pub sockets: Arc<ClientSockets>,
+    /// Where the kernel's buffers of its connections are counted.
+    pub memory: Option<Arc<SocketMemory>>,
 }
 
 impl ClientListener {
@@ -165,13 +148,19 @@ impl ClientListener {
     /// # Errors
     /// The socket cannot be used.
     pub fn accepting(self) -> io::Result<(Accepted, impl Future<Output = ()>)> {
-        let ClientListener { socket, limit, greeting, acceptor, meter, brokers, sockets } = self;
+        let ClientListener { socket, limit, greeting, acceptor, meter, brokers, sockets, memory } = self;
         let mut socket = Tracked::new(TcpListener::from_std(socket)?);
         socket.track(&sockets, Role::Listener)?;
         let (accepted, connections) = mpsc::channel(ACCEPTED_WAITING);
         let strangers = Strangers { greeting, told: AtomicU8::new(0) };
-        let this =
-            Arc::new(Accepting { acceptor, strangers, logged_failures: Mutex::default(), meter, accepted });
+        let this = Arc::new(Accepting {
+            acceptor,
+            strangers,
+            logged_failures: Mutex::default(),
+            meter,
+            memory,
+            accepted,
+        });
         Ok((connections, async move {
             tokio::join!(this.clients(socket.get(), limit, &sockets), this.brokers(brokers));
         }))
@@ -185,6 +174,7 @@ struct Accepting {
     /// The reasons of failed TLS handshakes that were logged as warnings.
     logged_failures: Mutex<BTreeSet<String>>,
     meter: Arc<ShardMeter>,
+    memory: Option<Arc<SocketMemory>>,
     accepted: mpsc::Sender<io::Result<Connection>>,
 }
 
@@ -195,15 +185,15 @@ impl Accepting {
         limit: ConnectionLimit,
         sockets: &Arc<ClientSockets>,
     ) {
-        let ConnectionLimit { max, permits, clients } = limit;
-        self.meter.listeners.lock().push((Arc::downgrade(&permits), max));
+        self.meter.listeners.lock().push(limit.gauge());
         loop {
-            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
             match listener.accept().await {
                 Ok((tcp, peer)) => {
-                    let Some(room) = clients.room(peer.ip(), permit) else { continue };
                     let mut socket = Socket::new(tcp);
-                    if socket.track(sockets).is_ok() {
+                    // At the limit, this connection waits here, and further ones wait in the kernel.
+                    if socket.track(sockets).is_ok()
+                        && let Some(room) = limit.admit(peer.ip()).await
+                    {
                         tokio::spawn(Arc::clone(self).hand_over(socket, peer, room));
                     }
                 }
@@ -253,12 +243,15 @@ impl Accepting {
         logged.len() < limits::TLS_FAILURES_LOGGED_MAX && logged.insert(error.to_string())
     }
 
-    async fn begin(&self, socket: Socket, peer: SocketAddr) -> io::Result<Stream> {
+    async fn begin(&self, mut socket: Socket, peer: SocketAddr) -> io::Result<Stream> {
         let tcp = socket.tcp()?;
         tcp.set_nodelay(true)?;
         let mut first = [0];
         if tcp.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if let Some(memory) = &self.memory {
+            socket.count_buffers(Arc::clone(memory));
         }
         let io = self.acceptor.accept_socket(socket).await?;
         if io.proof() == Proof::Plaintext
@@ -279,6 +272,7 @@ mod tests {
 
     use socket2::{Domain, Socket, Type};
     use tokio::io::AsyncReadExt;
+    use tokio::sync::Semaphore;
     use tokio::time::timeout;
 
     use super::*;
@@ -307,8 +301,16 @@ mod tests {
         let life = Arc::<Lifecycle>::default();
         life.serve();
         let (acceptor, meter) = (Acceptor::new(&Arc::default(), Port::Grpc), Arc::new(ShardMeter::new(&[])));
-        let listener =
-            ClientListener { socket: listener, limit, greeting, acceptor, meter, brokers: None, sockets };
+        let listener = ClientListener {
+            socket: listener,
+            limit,
+            greeting,
+            acceptor,
+            meter,
+            brokers: None,
+            sockets,
+            memory: None,
+        };
         (to, listener.accept(life).unwrap())
     }
 

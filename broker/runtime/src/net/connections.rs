@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 use super::accepting::Room;
@@ -37,6 +37,9 @@ pub struct Connection {
     outstanding: Arc<Outstanding>,
     /// Set until the first bytes have arrived, not counting those of TLS: how many are missing, and when they are overdue.
     handshake: Option<(usize, Pin<Box<Sleep>>)>,
+    /// The first bytes of an HTTP/2 client that have yet to arrive. Empty once the protocol is known.
+    http2_prefix: &'static [u8],
+    read_bytes_max: u64,
     counted: Counted,
     _room: Room,
 }
@@ -78,6 +81,21 @@ impl Connection {
     /// Whether its TLS handshake has agreed on HTTP/2.
     pub fn has_negotiated_http2(&self) -> bool {
         self.io.is_grpc()
+    }
+
+    /// Limits each read to [`limits::HTTP1_READ_BYTES_MAX`] if the client uses HTTP/1. Call it before the first read.
+    pub fn limit_http1_reads(&mut self) {
+        self.http2_prefix = b"PRI ";
+    }
+
+    fn detect_http1(&mut self, received: &[u8]) {
+        let (expected, rest) = self.http2_prefix.split_at(self.http2_prefix.len().min(received.len()));
+        if received.starts_with(expected) {
+            self.http2_prefix = rest;
+        } else {
+            self.http2_prefix = &[];
+            self.read_bytes_max = limits::HTTP1_READ_BYTES_MAX;
+        }
     }
 
     /// Closes the connection from another task.
@@ -132,6 +150,8 @@ impl Connection {
             closer: Arc::default(),
             outstanding: Arc::new(Outstanding::new(limits::RESPONSE_BYTES_MAX)),
             handshake: None,
+            http2_prefix: &[],
+            read_bytes_max: u64::MAX,
             counted,
             _room: room,
         }
@@ -148,7 +168,8 @@ impl AsyncRead for Connection {
         let this = self.get_mut();
         this.closer.check(cx)?;
         let before = buf.filled().len();
-        let result = Pin::new(&mut this.io).poll_read(cx, buf);
+        let result = Pin::new(&mut (&mut this.io).take(this.read_bytes_max)).poll_read(cx, buf);
+        this.detect_http1(&buf.filled()[before..]);
         if let Some((missing, overdue)) = &mut this.handshake {
             *missing = missing.saturating_sub(buf.filled().len() - before);
             if *missing == 0 {

@@ -1,5 +1,7 @@
 //! A TCP socket below TLS. It can move to another runtime, and notices when the other side takes no bytes.
 
+mod buffer_options;
+mod buffers;
 mod evicted;
 mod round_trip;
 mod tracking;
@@ -15,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use self::buffers::Buffers;
+pub use self::buffers::SocketMemory;
 use self::evicted::EvictionGuard;
 pub(crate) use self::round_trip::round_trip;
 pub use self::tracking::ClientSockets;
@@ -35,6 +39,8 @@ pub(crate) struct Socket {
     /// What it has sent to a client since its task last yielded.
     step_bytes: usize,
     evictions: EvictionGuard,
+    /// `None` if the kernel's buffers are not counted.
+    buffers: Option<Box<Buffers>>,
 }
 
 impl Socket {
@@ -45,6 +51,7 @@ impl Socket {
             stalled: None,
             step_bytes: 0,
             evictions: EvictionGuard::default(),
+            buffers: None,
         }
     }
 
@@ -56,6 +63,28 @@ impl Socket {
     /// From now on a write fails when the socket has taken nothing for `stall_timeout_ms`.
     pub(super) fn limit_stalls(&mut self, meter: Arc<ShardMeter>) {
         self.meter = Some(meter);
+    }
+
+    /// From now on, the kernel's buffers for this socket count in `memory`.
+    pub(super) fn count_buffers(&mut self, memory: Arc<SocketMemory>) {
+        self.buffers = Some(Box::new(Buffers::new(memory)));
+    }
+
+    fn with_buffers(&mut self, update: impl FnOnce(&mut Buffers, &TcpStream)) {
+        if let Some(buffers) = &mut self.buffers
+            && let Some(tcp) = &self.tcp
+        {
+            update(buffers, tcp.get());
+        }
+    }
+
+    /// Ready when there is something to read, or the connection has ended.
+    pub(super) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let result = self.tcp()?.poll_read_ready(cx);
+        if result.is_pending() {
+            self.with_buffers(|buffers, _| buffers.drained());
+        }
+        result
     }
 
     /// Takes the connection out of this value, and out of its runtime.
@@ -96,6 +125,7 @@ impl Socket {
     fn wrote(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let written = if let Poll::Ready(Ok(bytes)) = result { bytes } else { 0 };
         self.step_bytes = if result.is_ready() { self.step_bytes.saturating_add(written) } else { 0 };
+        self.with_buffers(|buffers, tcp| buffers.after_write(tcp, written));
         // Only clients are sent slices of maps.
         if self.meter.is_some() {
             self.evictions.note_write(cx, result.is_ready().then_some(written));
@@ -119,13 +149,20 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.pinned()?.poll_read(cx, buf)
+        let before = buf.filled().len();
+        let result = self.pinned()?.poll_read(cx, buf);
+        self.with_buffers(|buffers, tcp| match result {
+            Poll::Ready(_) => buffers.after_read(tcp, buf.filled().len() - before),
+            Poll::Pending => buffers.drained(),
+        });
+        result
     }
 }
 
 impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_step(cx));
+        self.with_buffers(Buffers::before_write);
         let result = self.pinned()?.poll_write(cx, bytes);
         self.wrote(cx, result)
     }
@@ -137,6 +174,7 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_step(cx));
         ready!(self.evictions.poll_cached(cx, slices));
+        self.with_buffers(Buffers::before_write);
         let result = match zero_copy::poll_write(self.tcp()?, cx, slices) {
             Poll::Ready(Some(written)) => Poll::Ready(Ok(written)),
             Poll::Ready(None) => self.pinned()?.poll_write_vectored(cx, slices),

@@ -105,7 +105,7 @@ impl Stream {
     /// Ready when there is something to read, or the connection has ended. TLS may hold bytes that the socket no longer has.
     pub(crate) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
-            Kind::Plain { socket, .. } => socket.tcp()?.poll_read_ready(cx),
+            Kind::Plain { socket, .. } => socket.poll_readable(cx),
             Kind::Encrypted(tls) => {
                 tls.withdrawn.check(cx)?;
                 Pin::new(&mut tls.io).poll_fill_buf(cx).map_ok(|_| ()).map(any_end)
