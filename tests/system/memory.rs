@@ -1,13 +1,15 @@
 //! A broker stays below `memory_bytes` whatever its clients do, and the smallest value still takes the largest batch.
 
+mod connections;
 mod loads;
+mod usage;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use caudal_harness::suite::size;
-use caudal_harness::{Broker, Fixture, wait};
+use caudal_harness::{Broker, Cli, Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::{FetchFormat, OffsetAnchor};
@@ -19,20 +21,38 @@ use caudal_tests::hostile::call;
 use caudal_tests::http::scrape;
 use caudal_tests::kafka::client::Client;
 use caudal_tests::{kinesis, pubsub};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::task::JoinSet;
 
 use self::loads::{LARGEST_VALUE_BYTES, Load, PARTITIONS};
+use self::usage::{Peak, Sockets};
 
 const LARGE_BATCHES: (&str, &str) = ("max.message.bytes", "16777216");
 
-async fn stage(memory_mib: u64, shards: u32) -> Stage {
-    let fixture = Fixture::new().listener("kafka").listener("kinesis").listener("registry");
-    let fixture =
-        fixture.setting(format!("memory_bytes={memory_mib}MiB")).setting(format!("shards={shards}"));
+const LISTENERS: [&str; 4] = ["grpc", "kafka", "kinesis", "registry"];
+
+/// Also lets this process open thousands of connections.
+fn all_listeners() -> Fixture {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
+    Fixture::new().listener("kafka").listener("kinesis").listener("registry")
+}
+
+async fn stage(memory_mib: u64, shards: u32, stall_timeout: &str) -> Stage {
+    let fixture = all_listeners().setting(format!("shards={shards}"));
+    let fixture = match usage::cgroup() {
+        // The broker derives the setting from the cgroup's limit.
+        Some(cgroup) => {
+            let join = r#"echo $$ >"$0/cgroup.procs" && exec "$@""#;
+            fixture.launcher(Cli::offline().wrapped(["sh", "-c", join, cgroup.to_str().unwrap()]))
+        }
+        None => fixture.setting(format!("memory_bytes={memory_mib}MiB")),
+    };
     // The topics of all protocols stay small on disk.
-    let settings = ["stall_timeout_ms=3000", "topic.retention.bytes=32MiB", "topic.segment.bytes=32MiB"];
+    let settings = [stall_timeout, "topic.retention.bytes=32MiB", "topic.segment.bytes=32MiB"];
     let stage = Stage::of(fixture.settings(&settings)).await;
+    assert_eq!(scrape(&stage)["caudal_memory_setting_bytes"], (memory_mib << 20) as f64);
     stage.api.create("plain", PARTITIONS, &[LARGE_BATCHES]).await;
     stage.api.create("compacted", PARTITIONS, &[("cleanup.policy", "compact")]).await;
     stage.api.create("large", 1, &[]).await;
@@ -42,15 +62,20 @@ async fn stage(memory_mib: u64, shards: u32) -> Stage {
     stage
 }
 
-/// Runs the loads until each has begun a request, and for some seconds more. Returns the broker's peak anonymous memory in MiB.
-async fn peak_under(broker: &Broker, loads: &[Load], divisor: u8, seconds: u64) -> u64 {
+/// Runs the loads until each has begun a request, and for some seconds more.
+async fn peak_under(broker: &Broker, loads: &[Load], seconds: u64) -> Peak {
+    let sockets = Sockets::of(broker);
     let is_over = Arc::new(AtomicBool::new(false));
     let (process, sampler_is_over) = (broker.pid(), Arc::clone(&is_over));
     let sampler = std::thread::spawn(move || {
-        let mut peak = 0;
+        let mut peak = Peak::default();
+        let mut samples = 0;
         // The memory is 0 once the process is gone.
         while let (false, bytes @ 1..) = (sampler_is_over.load(Ordering::Relaxed), own_memory(process)) {
-            peak = peak.max(bytes);
+            // Listing the sockets is slow.
+            let has_sockets = usage::cgroup().is_some() || samples % 100 == 0;
+            peak.record(bytes, if has_sockets { sockets.bytes() } else { 0 });
+            samples += 1;
             wait::pause(Duration::from_millis(2));
         }
         peak
@@ -58,7 +83,7 @@ async fn peak_under(broker: &Broker, loads: &[Load], divisor: u8, seconds: u64) 
     let mut clients = JoinSet::new();
     for load in loads {
         load.requests.store(0, Ordering::Relaxed);
-        load.start(broker, divisor, &mut clients);
+        load.start(broker, &mut clients);
     }
     for load in loads {
         wait::until(load.name, || wait::that(load.requests.load(Ordering::Relaxed), |sent| *sent > 0));
@@ -67,24 +92,24 @@ async fn peak_under(broker: &Broker, loads: &[Load], divisor: u8, seconds: u64) 
     assert!(clients.try_join_next().is_none(), "a client has panicked");
     clients.shutdown().await;
     is_over.store(true, Ordering::Relaxed);
-    sampler.join().unwrap() >> 20
+    sampler.join().unwrap()
 }
 
-/// The loads have about 600 connections, of which one in `divisor` is opened: the buffers of busy HTTP connections count only in
-/// part against the setting. `CAUDAL_GREEDY_DIVISOR` overrides it.
-async fn stays_below(memory_mib: u64, shards: u32, divisor: u8) {
-    let divisor = std::env::var("CAUDAL_GREEDY_DIVISOR").map_or(divisor, |text| text.parse().unwrap());
-    let stage = stage(memory_mib, shards).await;
+/// The process stays within the setting. With its sockets, it stays within a container for which that setting is the default.
+fn assert_within(memory_mib: u64, load: &str, peak: &Peak) {
+    eprintln!("{memory_mib} MiB, {load}: {peak:?}");
+    assert!(peak.anonymous < memory_mib && peak.sum < 2 * memory_mib, "{load}: {peak:?}");
+}
+
+/// The loads have about 600 connections.
+async fn stays_below(memory_mib: u64, shards: u32) {
+    let stage = stage(memory_mib, shards, "stall_timeout_ms=3000").await;
     let loads = loads::all(&stage);
     // Together the loads delay each other, so the full form also runs each alone.
     for load in loads.chunks(1).take(size(0, loads.len())) {
-        let peak = peak_under(&stage, load, divisor, 4).await;
-        eprintln!("{shards} shards, {memory_mib} MiB, {}: {peak} MiB", load[0].name);
-        assert!(peak < memory_mib, "{}: {peak} MiB", load[0].name);
+        assert_within(memory_mib, load[0].name, &peak_under(&stage, load, 4).await);
     }
-    let peak = peak_under(&stage, &loads, divisor, size(6, 30)).await;
-    eprintln!("{shards} shards, {memory_mib} MiB, all loads: {peak} MiB");
-    assert!(peak < memory_mib, "{peak} MiB");
+    assert_within(memory_mib, "all loads", &peak_under(&stage, &loads, size(6, 30)).await);
 
     wait::until("the budgets are free again", || {
         let metrics = scrape(&stage);
@@ -101,12 +126,27 @@ async fn stays_below(memory_mib: u64, shards: u32, divisor: u8) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn greedy_clients_stay_below_the_least_memory() {
-    stays_below(256, 2, 4).await;
+    stays_below(256, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_senders_and_greedy_producers_fit_the_smallest_container() {
+    let count = size(300, 1000);
+    let stage = stage(256, 2, "stall_timeout_ms=30000").await;
+    let _idle = connections::idle_senders(&stage, "grpc", false, size(30, 1000)).await;
+    let peak = peak_under(&stage, &[loads::kafka_producers(count)], size(4, 20)).await;
+    eprintln!("256 MiB, idle senders and greedy producers: {peak:?}");
+    // So many connections need memory beyond the setting, but must fit into the container.
+    assert!(peak.sum < 512, "{peak:?}");
+    // 64 MiB for large buffers. Each socket has 128 KiB, which the kernel can exceed by a segment of 64 KiB.
+    let sockets_mib = 64 + u64::from(count) * 192 / 1024;
+    assert!((1..sockets_mib).contains(&peak.sockets), "{peak:?}");
+    assert!(scrape(&stage)["caudal_connections_accepted_total"] > f64::from(count));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn greedy_clients_stay_below_the_memory_of_32_shards() {
-    stays_below(1024, 32, 1).await;
+    stays_below(1024, 32).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

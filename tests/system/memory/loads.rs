@@ -51,13 +51,13 @@ enum Action {
 /// One kind of greedy client.
 pub(super) struct Load {
     pub(super) name: &'static str,
-    connections: u8,
+    connections: u32,
     action: Action,
     /// The requests that were begun.
     pub(super) requests: Arc<AtomicU64>,
 }
 
-fn load(name: &'static str, connections: u8, action: Action) -> Load {
+fn load(name: &'static str, connections: u32, action: Action) -> Load {
     Load { name, connections, action, requests: Arc::default() }
 }
 
@@ -92,17 +92,28 @@ fn kafka(largest: &Bytes, compressed: &Bytes) -> Vec<Load> {
     ]
 }
 
+/// Producers that send batches of nearly 1 MB without waiting for responses.
+pub(super) fn kafka_producers(connections: u32) -> Load {
+    let request = kafka_produce("plain", &batch(&[&vec![7; 900_000]], Codec::None));
+    load("Kafka: many producers", connections, Action::Repeats { listener: "kafka", request })
+}
+
+/// Asks for 15 MiB of plain records, and never opens its window.
+pub(super) fn large_fetch() -> Said {
+    let item = v1::FetchItem { topic: Some(named("large")), partition: Some(0), ..Default::default() };
+    let fetch =
+        v1::FetchRequest { items: vec![item], format: FetchFormat::Records as i32, ..Default::default() };
+    let mut unread = Said::hello();
+    unread.ask("/caudal.v1.FetchService/Fetch", &fetch.encode_to_vec());
+    unread
+}
+
 fn grpc(largest: &Bytes, compressed: &Bytes) -> Vec<Load> {
     let data = Some(v1::produce_item::Data::Batch(largest.clone()));
     let item = v1::ProduceItem { topic: Some(named("plain")), partition: Some(1), data };
     let message = v1::ProduceRequest { acks: 0, items: vec![item] }.encode_to_vec().into();
     let produce = Action::Calls { path: "/caudal.v1.ProduceService/Produce", message };
 
-    let item = v1::FetchItem { topic: Some(named("large")), partition: Some(0), ..Default::default() };
-    let fetch =
-        v1::FetchRequest { items: vec![item], format: FetchFormat::Records as i32, ..Default::default() };
-    let mut unread = Said::hello();
-    unread.ask("/caudal.v1.FetchService/Fetch", &fetch.encode_to_vec());
     let mut idle = Said::hello();
     for _ in 0..1000 {
         idle.call("/caudal.v1.ProduceService/ProduceStream");
@@ -120,7 +131,7 @@ fn grpc(largest: &Bytes, compressed: &Bytes) -> Vec<Load> {
             50,
             Action::Streams { topic: "compacted", batch: compressed.clone() },
         ),
-        load("gRPC: unread records", 24, stalls(unread)),
+        load("gRPC: unread records", 24, stalls(large_fetch())),
         load("gRPC: idle streams", 24, stalls(idle)),
     ]
 }
@@ -177,19 +188,19 @@ pub(super) fn all(broker: &Broker) -> Vec<Load> {
 
 impl Load {
     /// Opens each connection from an address of its own, so that only the broker's budgets apply.
-    pub(super) fn start(&self, broker: &Broker, divisor: u8, tasks: &mut JoinSet<()>) {
+    pub(super) fn start(&self, broker: &Broker, tasks: &mut JoinSet<()>) {
         let listener = match self.action {
             Action::Repeats { listener, .. } | Action::Stalls { listener, .. } => listener,
             Action::Calls { .. } | Action::Streams { .. } => "grpc",
         };
         let to: SocketAddr = broker.ready(listener).unwrap().parse().unwrap();
-        for number in 1..=self.connections.div_ceil(divisor) {
+        for number in 1..=self.connections {
             let action = self.action.clone();
             let requests = Arc::clone(&self.requests);
             tasks.spawn(async move {
                 loop {
                     // The broker may reject or disconnect any of these clients.
-                    action.run(Ipv4Addr::new(127, 0, 1, number), to, &requests).await;
+                    action.run(Ipv4Addr::from(0x7f00_0100 + number), to, &requests).await;
                     wait::pause_async(BACKOFF).await;
                 }
             });
