@@ -149,6 +149,7 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.with_buffers(Buffers::before_read);
         let before = buf.filled().len();
         let result = self.pinned()?.poll_read(cx, buf);
         self.with_buffers(|buffers, tcp| match result {

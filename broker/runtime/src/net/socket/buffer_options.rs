@@ -6,7 +6,7 @@
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
-pub(super) use self::system::{limit_unsent, receive_window, resume_tuning, unsent_bytes};
+pub(super) use self::system::{limit_unsent, receive_window, resume_tuning, stop_tuning, unsent_bytes};
 
 /// The current capacity of the receive buffer.
 pub(super) fn receive_capacity(tcp: &TcpStream) -> usize {
@@ -54,6 +54,13 @@ mod system {
         usize::try_from(bytes).unwrap_or(0)
     }
 
+    /// Keeps the receive buffer at its capacity, and limits the windows that are advertised from now on.
+    pub(crate) fn stop_tuning(tcp: &TcpStream, window: usize) {
+        const SOCK_RCVBUF_LOCK: usize = 2;
+        set(tcp, SOL_SOCKET, libc::SO_BUF_LOCK, SOCK_RCVBUF_LOCK);
+        set(tcp, IPPROTO_TCP, libc::TCP_WINDOW_CLAMP, window);
+    }
+
     /// Lets the kernel tune the receive buffer again, starting from this window. It needs Linux 5.14.
     pub(crate) fn resume_tuning(tcp: &TcpStream, window: usize) {
         set(tcp, SOL_SOCKET, libc::SO_BUF_LOCK, 0);
@@ -85,6 +92,8 @@ mod system {
     pub(crate) fn receive_window(tcp: &TcpStream) -> usize {
         super::receive_capacity(tcp)
     }
+
+    pub(crate) fn stop_tuning(_: &TcpStream, _: usize) {}
 
     pub(crate) fn resume_tuning(_: &TcpStream, _: usize) {}
 }

@@ -52,6 +52,8 @@ pub(super) struct Buffers {
     is_unsent_limited: bool,
     receive_charge: usize,
     send_charge: usize,
+    /// What the client may still send under a window that was advertised before the reduction.
+    promised_bytes: usize,
     read_since_sample: usize,
     written_since_sample: usize,
 }
@@ -73,6 +75,7 @@ impl Buffers {
             is_unsent_limited: false,
             receive_charge: 0,
             send_charge: 0,
+            promised_bytes: 0,
             read_since_sample: 0,
             written_since_sample: 0,
         }
@@ -88,29 +91,44 @@ impl Buffers {
             // No event reports that a response has left, but the next request usually follows it.
             self.memory.count(&mut self.send_charge, options::unsent_bytes(tcp));
         }
+        self.promised_bytes = self.promised_bytes.saturating_sub(bytes);
         self.read_since_sample += bytes;
-        let was_drained = self.receive_charge == 0 && self.capacity > SOCKET_BUFFER_BYTES_MIN;
         if self.read_since_sample >= SOCKET_SAMPLE_BYTES {
             self.read_since_sample = 0;
+            match self.reduced {
+                // The margin keeps a buffer from alternating between its sizes.
+                Some(reduced) if 2 * self.others() + reduced.capacity <= reduced.limit => {
+                    self.restore(tcp, reduced)
+                }
+                Some(_) if self.can_shrink(tcp) => {
+                    options::fix_receive_capacity(tcp, SOCKET_BUFFER_BYTES_MIN)
+                }
+                _ => {}
+            }
             self.capacity = options::receive_capacity(tcp);
-        } else if !was_drained {
-            return;
         }
-        let others = self.memory.used.load(Relaxed).saturating_sub(self.receive_charge);
-        match self.reduced {
-            None => self.reduce_if_full(tcp, others),
-            // The margin keeps a buffer from alternating between its sizes.
-            Some(reduced) if 2 * others + reduced.capacity <= reduced.limit => self.restore(tcp, reduced),
-            Some(_) => {}
-        }
-        // A buffer that was just reduced still holds what had arrived before.
-        let queued = self.reduced.and_then(|_| rustix::io::ioctl_fionread(tcp).ok()).unwrap_or(0);
-        self.memory.count(&mut self.receive_charge, self.capacity.max(queued as usize));
+        self.memory.count(&mut self.receive_charge, self.capacity);
     }
 
-    fn reduce_if_full(&mut self, tcp: &TcpStream, others: usize) {
-        // A small buffer needs space to grow. Stopping it early loses no packets, whereas reducing it later can.
-        let total = others + self.capacity.max(NEARBY_BUFFER_BYTES);
+    fn others(&self) -> usize {
+        self.memory.used.load(Relaxed).saturating_sub(self.receive_charge)
+    }
+
+    /// Shrinking must drop no packet. The client's retransmissions would back off while it waits, and it would later stall in
+    /// the middle of a request for which other clients are waiting.
+    fn can_shrink(&self, tcp: &TcpStream) -> bool {
+        self.capacity > SOCKET_BUFFER_BYTES_MIN
+            && self.promised_bytes == 0
+            && rustix::io::ioctl_fionread(tcp) == Ok(0)
+    }
+
+    /// The kernel enlarges a receive buffer during reads. This stops that if the total is too high.
+    pub(super) fn before_read(&mut self, tcp: &TcpStream) {
+        if self.reduced.is_some() {
+            return;
+        }
+        // A small buffer needs space to grow.
+        let total = self.others() + self.capacity.max(NEARBY_BUFFER_BYTES);
         let max = self.memory.max;
         if total <= max / 2 {
             return;
@@ -122,16 +140,18 @@ impl Buffers {
         }
         let useful = if is_distant { max / 2 } else { NEARBY_BUFFER_BYTES };
         let window = options::receive_window(tcp).min(useful);
-        self.reduced = Some(Reduced { capacity: self.capacity.min(useful), window, limit });
-        options::fix_receive_capacity(tcp, SOCKET_BUFFER_BYTES_MIN);
         self.capacity = options::receive_capacity(tcp);
+        self.promised_bytes = self.capacity;
+        self.reduced = Some(Reduced { capacity: self.capacity.min(useful), window, limit });
+        options::stop_tuning(tcp, SOCKET_BUFFER_BYTES_MIN / 2);
     }
 
     fn restore(&mut self, tcp: &TcpStream, reduced: Reduced) {
-        // If the system cannot resume its tuning, this capacity stays.
-        options::fix_receive_capacity(tcp, reduced.capacity.max(NEARBY_BUFFER_BYTES));
-        options::resume_tuning(tcp, reduced.window.max(NEARBY_BUFFER_BYTES / 2));
-        self.capacity = options::receive_capacity(tcp);
+        if self.capacity < reduced.capacity {
+            // If the system cannot resume its tuning, this capacity stays.
+            options::fix_receive_capacity(tcp, reduced.capacity);
+        }
+        options::resume_tuning(tcp, reduced.window);
         self.reduced = None;
     }
 
@@ -214,7 +234,12 @@ mod tests {
         let (mut server, mut client) = pair(&memory).await;
         let mut others = 0;
         memory.count(&mut others, MAX);
-        assert_eq!(transfer(&mut client, &mut server).await, SOCKET_BUFFER_BYTES_MIN);
+        let mut transfers = 0;
+        while transfer(&mut client, &mut server).await > SOCKET_BUFFER_BYTES_MIN {
+            transfers += 1;
+            assert!(transfers < 1000, "the buffer does not shrink");
+        }
+        assert!((transfers + 1) * 2 * SOCKET_SAMPLE_BYTES >= LARGE, "an advertised window was withdrawn");
         memory.count(&mut others, 0);
         assert!(transfer(&mut client, &mut server).await > 2 * SOCKET_BUFFER_BYTES_MIN);
     }
