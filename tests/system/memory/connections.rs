@@ -123,19 +123,26 @@ async fn idle_http_senders_keep_no_large_buffers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn paused_consumers_leave_little_in_socket_buffers() {
-    const CONSUMERS: usize = 45;
+    const CONSUMERS: usize = 30;
+    const FETCHES: usize = 4;
     let stage = stage(256, 2, "stall_timeout_ms=600000").await;
     stage.api.send_batch("plain", 0, batch(&[&vec![7; 900_000]], Codec::None)).await.unwrap();
     let mut paused = Vec::new();
     for number in 0..CONSUMERS {
         let mut client = Client::over(connect(&stage, "kafka", number).await);
-        client.send(11, &fetch_request("plain", 0, 0, 0)).await;
+        for _ in 0..FETCHES {
+            client.send(11, &fetch_request("plain", 0, 0, 0)).await;
+        }
         paused.push(client);
     }
     let sockets = Sockets::of(&stage);
     wait::until("each consumer has a response", || {
-        wait::that(sockets.queues().iter().filter(|bytes| **bytes > 0).count(), |count| *count >= CONSUMERS)
+        wait::that(sockets.queues().iter().filter(|bytes| **bytes > 10_000).count(), |count| {
+            *count >= CONSUMERS
+        })
     });
+    // Time for the further responses. It can only add bytes.
+    wait::pause_async(std::time::Duration::from_millis(500)).await;
     // 16 MiB, one more response for each shard, and 128 KiB for each socket.
     assert!(sockets.bytes() < 26 << 20, "{} bytes", sockets.bytes());
     for client in &mut paused {
