@@ -144,7 +144,8 @@ async fn paused_consumers_leave_little_in_socket_buffers() {
     // Time for the further responses. It can only add bytes.
     wait::pause_async(std::time::Duration::from_millis(500)).await;
     // 16 MiB, one more response for each shard, and 128 KiB for each socket.
-    assert!(sockets.bytes() < 26 << 20, "{} bytes", sockets.bytes());
+    let bytes = sockets.bytes();
+    assert!(bytes < 26 << 20, "{bytes} bytes");
     for client in &mut paused {
         assert!(client.frame().await.unwrap().len() > 900_000);
     }

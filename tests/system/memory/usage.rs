@@ -1,5 +1,6 @@
 //! Measures a broker's anonymous memory and its socket buffers.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use caudal_harness::Broker;
@@ -53,9 +54,14 @@ impl Sockets {
     /// The bytes in both queues of each socket.
     pub(super) fn queues(&self) -> Vec<u64> {
         let mut queues = Vec::new();
-        for line in std::fs::read_to_string("/proc/net/tcp").unwrap().lines() {
+        let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        // The table repeats rows if connections are opened while it is read.
+        let mut seen = BTreeSet::new();
+        for line in table.lines() {
             let fields: Vec<&str> = line.split_ascii_whitespace().take(5).collect();
-            if self.addresses.iter().any(|address| address == fields[1]) {
+            if self.addresses.iter().any(|address| address == fields[1])
+                && seen.insert((fields[1], fields[2]))
+            {
                 queues.push(fields[4].split(':').map(|bytes| u64::from_str_radix(bytes, 16).unwrap()).sum());
             }
         }
