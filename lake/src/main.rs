@@ -28,6 +28,9 @@ use failure::Failure;
 use progress::Screen;
 
 fn main() -> ExitCode {
+    if cfg!(target_feature = "crt-static") {
+        caudal_nss::use_builtin_services();
+    }
     let (seconds, source) = caudal_stamp::stamp!();
     let time = DateTime::from_timestamp(seconds, 0).unwrap_or_default().format("%Y%m%d%H%M%S");
     let version = format!("{} (build {time}.{source})", env!("CARGO_PKG_VERSION"));

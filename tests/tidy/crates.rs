@@ -33,6 +33,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         | "proto/kafka"
         | "schema"
         | "cli/input"
+        | "cli/nss"
         | "cli/stamp"
         | "tests/features"
         | "examples/kafka/rust" => false,
@@ -49,6 +50,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-broker-balancer"
                 | "caudal-format"
                 | "caudal-input"
+                | "caudal-nss"
                 | "caudal-schema"
                 | "caudal-stamp"
                 | "caudal-store"
@@ -69,6 +71,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 "caudal-proto"
                     | "caudal-client"
                     | "caudal-display"
+                    | "caudal-nss"
                     | "caudal-schema"
                     | "caudal-stamp"
                     | "caudal-store"

@@ -22,6 +22,7 @@ const UNSAFE: &[(&str, &str)] = &[
     ("broker/runtime/src/host/memory.rs", "calls of the C library that no crate makes safe"),
     ("broker/runtime/src/net/socket/buffer_options.rs", "socket options that no dependency offers"),
     ("broker/runtime/src/net/socket/tracking.rs", "it resets the sockets of a blocked thread"),
+    ("cli/nss/src/lib.rs", "a call of the C library that no crate offers"),
     ("tests/harness/counting.rs", "an allocator that counts"),
 ];
 

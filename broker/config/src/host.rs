@@ -1,6 +1,7 @@
 //! The broker's host: `node.host`, or the seed that is this machine. Listeners without an address of their own use it.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::process::Command;
 
 use super::keys::KAFKA_LISTEN;
 use super::settings::{Given, Source};
@@ -20,9 +21,23 @@ pub(super) fn with_port(host: &str, port: u16) -> String {
 fn own_address(host: &str) -> Option<IpAddr> {
     // Debian gives a machine's own name the address 127.0.1.1, where no other machine reaches it.
     let means_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok();
-    let found = (host, 0).to_socket_addrs().ok()?.filter(|one| means_loopback || !one.ip().is_loopback());
+    let mut found = match (host, 0).to_socket_addrs() {
+        Ok(resolved) => resolved.collect(),
+        Err(_) => ask_myhostname(host),
+    };
+    found.retain(|one| (means_loopback || !one.ip().is_loopback()) && UdpSocket::bind(one).is_ok());
     // IPv4 addresses sort first.
-    found.filter(|one| UdpSocket::bind(one).is_ok()).map(|one| one.ip()).min()
+    found.iter().map(SocketAddr::ip).min()
+}
+
+/// The addresses that systemd's NSS module has for a host, if it is installed. On RHEL, often nothing else knows the machine's own
+/// name. A static binary cannot load the module, so the system's `getent` does. The module does not use the network.
+fn ask_myhostname(host: &str) -> Vec<SocketAddr> {
+    let output =
+        Command::new("/usr/bin/getent").args(["--service=myhostname", "--", "ahosts", host]).output();
+    let table = output.map(|output| output.stdout).unwrap_or_default();
+    let address = |row: &str| Some(SocketAddr::new(row.split(' ').next()?.parse().ok()?, 0));
+    String::from_utf8_lossy(&table).lines().filter_map(address).collect()
 }
 
 /// The host of the one seed that is this machine; `None` if the seeds do not decide where the broker listens.
