@@ -1,5 +1,6 @@
 //! The brokers of `caudal dev`. Each runs on a thread of this process, so that none can outlive it.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -48,13 +49,7 @@ impl Plan {
                 pair.key
             )));
         }
-        let reserve = |_| {
-            let socket = TcpSocket::new_v4()?;
-            socket.bind(([127, 0, 0, 1], 0).into())?;
-            socket.set_reuseaddr(true)?;
-            Ok((socket.local_addr()?.to_string(), socket))
-        };
-        let reserved: std::io::Result<(Vec<_>, Vec<_>)> = (0..args.nodes).map(reserve).collect();
+        let reserved: io::Result<(Vec<_>, Vec<_>)> = (0..args.nodes).map(|_| reserve_port()).collect();
         let (peers, peer_ports) = reserved.map_err(|error| Failure::io("cannot reserve a port", error))?;
         let config = |(at, peer): (usize, &String)| {
             let has_defaults = at == 0 && !args.free_ports && args.command.is_empty();
@@ -79,6 +74,20 @@ impl Plan {
     }
 }
 
+fn reserve_port() -> io::Result<(String, TcpSocket)> {
+    let socket = TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    socket.set_reuseaddr(true)?;
+    Ok((socket.local_addr()?.to_string(), socket))
+}
+
+/// Binds a second socket to a reserved port, as its broker will.
+fn bind_again(reserved: &TcpSocket) -> io::Result<()> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(reserved.local_addr()?)
+}
+
 enum Event {
     Ready(usize, Box<Ready>),
     Ended(Result<(), ServeError>),
@@ -94,7 +103,9 @@ pub(super) struct Brokers {
 }
 
 impl Brokers {
-    pub(super) fn start(Plan { configs, peer_ports }: Plan) -> Result<Brokers, Failure> {
+    pub(super) fn start(Plan { configs, mut peer_ports }: Plan) -> Result<Brokers, Failure> {
+        // Under gVisor and on macOS, a reservation also keeps the broker out, so it must end now.
+        peer_ports.retain(|reserved| bind_again(reserved).is_ok());
         let (count, (sender, events), running) =
             (configs.len(), mpsc::channel(2 * configs.len()), watch::Sender::new(()));
         for (at, config) in configs.into_iter().enumerate() {
