@@ -6,6 +6,8 @@ set -Eeuo pipefail
 export AWS_LC_SYS_USE_SYSTEM=0
 static=(-C target-feature=+crt-static)
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}
+# shellcheck source=packages/arm.sh
+if [ "$(uname -m)" = aarch64 ]; then source packages/arm.sh; fi
 
 if [ "${PGO:-}" = 1 ]; then
     packages/pgo/build.sh "${static[@]}"
@@ -13,3 +15,6 @@ else
     cargo rustc --locked --release -p caudal --bin caudal -- "${static[@]}"
 fi
 cargo rustc --locked --release --manifest-path lake/Cargo.toml -p caudal-lake --bin caudal-lake -- "${static[@]}"
+if [ -n "${CARGO_BUILD_TARGET:-}" ]; then
+    install -D -t "$CARGO_TARGET_DIR/release" "$CARGO_TARGET_DIR/$CARGO_BUILD_TARGET"/release/{caudal,caudal-lake}
+fi

@@ -21,7 +21,7 @@ compile() {
 
 compile "-Cprofile-generate=$target/pgo"
 rm -rf "$target/pgo"
-"$here/train.sh" "$target/release/caudal"
+"$here/train.sh" "$target/${CARGO_BUILD_TARGET:-.}/release/caudal"
 # Without --sparse, every function that the training has not run would be optimised for size.
 "$profdata" merge --sparse --output "$target/pgo/caudal.profdata" "$target"/pgo/*.profraw
 compile "-Cprofile-use=$target/pgo/caudal.profdata" "$@"
