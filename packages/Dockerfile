@@ -10,7 +10,8 @@ RUN packages/static.sh && packages/image.sh target/release/caudal /image
 FROM scratch
 COPY --from=build /image/usr /usr
 COPY --from=build /image/etc /etc
-COPY --from=build --chown=10001:10001 /image/var/lib/caudal /var/lib/caudal
+# Any other uid has group 0 by default. The parent is copied, so that the data directory keeps its mode.
+COPY --from=build --chown=10001:0 /image/var/lib /var/lib
 COPY --from=build /image/tmp-parent /
 USER 10001:10001
 VOLUME /var/lib/caudal

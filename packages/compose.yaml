@@ -33,9 +33,9 @@ services:
       - --seeds=caudal-1,caudal-2,caudal-3
       - --set=security.require=true
       - --set=node.host=caudal-1
-      - --set=peer.listen=0.0.0.0:7172
-      - --set=grpc.listen=0.0.0.0:7181
-      - --set=kafka.listen=0.0.0.0:9092,0.0.0.0:7184
+      - --set=peer.listen=[::]:7172
+      - --set=grpc.listen=[::]:7181
+      - --set=kafka.listen=[::]:9092,[::]:7184
       - --set=kafka.advertise=caudal-1:9092,127.0.0.1:7184
     ports: ["127.0.0.1:7181:7181", "127.0.0.1:7183:7173", "127.0.0.1:7184:7184", "127.0.0.1:7185:7174"]
     volumes: ["data-1:/var/lib/caudal"]
@@ -47,9 +47,9 @@ services:
       - --seeds=caudal-1,caudal-2,caudal-3
       - --set=security.require=true
       - --set=node.host=caudal-2
-      - --set=peer.listen=0.0.0.0:7172
-      - --set=grpc.listen=0.0.0.0:7281
-      - --set=kafka.listen=0.0.0.0:9092,0.0.0.0:7284
+      - --set=peer.listen=[::]:7172
+      - --set=grpc.listen=[::]:7281
+      - --set=kafka.listen=[::]:9092,[::]:7284
       - --set=kafka.advertise=caudal-2:9092,127.0.0.1:7284
     ports: ["127.0.0.1:7281:7281", "127.0.0.1:7283:7173", "127.0.0.1:7284:7284", "127.0.0.1:7285:7174"]
     volumes: ["data-2:/var/lib/caudal"]
@@ -61,9 +61,9 @@ services:
       - --seeds=caudal-1,caudal-2,caudal-3
       - --set=security.require=true
       - --set=node.host=caudal-3
-      - --set=peer.listen=0.0.0.0:7172
-      - --set=grpc.listen=0.0.0.0:7381
-      - --set=kafka.listen=0.0.0.0:9092,0.0.0.0:7384
+      - --set=peer.listen=[::]:7172
+      - --set=grpc.listen=[::]:7381
+      - --set=kafka.listen=[::]:9092,[::]:7384
       - --set=kafka.advertise=caudal-3:9092,127.0.0.1:7384
     ports: ["127.0.0.1:7381:7381", "127.0.0.1:7383:7173", "127.0.0.1:7384:7384", "127.0.0.1:7385:7174"]
     volumes: ["data-3:/var/lib/caudal"]

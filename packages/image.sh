@@ -14,6 +14,6 @@ install -D -m 644 "$here/container.toml" "$root/etc/caudal/broker.toml"
 # The names in /etc/hosts, then those of other containers: without this file the C library asks the network first.
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 # A new volume belongs to whom its folder in the image belongs to.
-install -d "$root/var/lib/caudal"
+install -d -m 775 "$root/var/lib/caudal"
 # /tmp, for `caudal dev` and for CSV from a pipe. COPY keeps the modes of a directory's contents but not its own, so it needs a parent.
 install -d -m 1777 "$root/tmp-parent/tmp"

@@ -45,6 +45,10 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 
+# By default, brokers run as user, group and fsGroup 10001, with the runtime's seccomp profile. A value here replaces all of that.
+# On OpenShift, which assigns them itself, use: {runAsNonRoot: true, fsGroupChangePolicy: OnRootMismatch}
+podSecurityContext: {}
+
 # For files that settings refer to, such as tls.certificate.
 extraVolumes: []
 extraVolumeMounts: []

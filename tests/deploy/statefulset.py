@@ -47,8 +47,11 @@ class StatefulSet:
         volume = self.volume(ordinal)
         if not volume.exists():
             (volume / "lost+found").mkdir(parents=True)
-            os.chown(volume, 0, security["fsGroup"])
-            volume.chmod(0o2775)
+        if volume.stat().st_gid != security["fsGroup"]:
+            assert security["fsGroupChangePolicy"] == "OnRootMismatch"
+            for path in [volume, *volume.rglob("*")]:
+                os.chown(path, -1, security["fsGroup"])
+                path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
         sources = [
             ({"fieldRef": {"fieldPath": "metadata.name"}}, name),
             ({"secretKeyRef": {"name": REQUIRED["clusterKeySecret"], "key": "cluster.key"}}, self.engine.key),

@@ -21,6 +21,7 @@ EVERY_VALUE = {
     "nodeSelector": {"disk": "nvme"},
     "tolerations": [{"key": "brokers", "operator": "Exists"}],
     "podAnnotations": {"team": "data"},
+    "podSecurityContext": {"runAsNonRoot": True, "fsGroupChangePolicy": "OnRootMismatch"},
     "extraVolumes": [{"name": "tls", "secret": {"secretName": "tls"}}],
     "extraVolumeMounts": [{"name": "tls", "mountPath": "/tls"}],
     "envFrom": [{"secretRef": {"name": "bucket"}}],
@@ -48,6 +49,19 @@ def test_a_pod_has_one_writable_tmp():
     assert volumes_at_tmp() == volumes_at_tmp(**EVERY_VALUE) == [{"name": "caudal-tmp", "emptyDir": {}}]
     own = {"name": "scratch", "emptyDir": {"medium": "Memory"}}
     assert volumes_at_tmp(extraVolumes=[own], extraVolumeMounts=[{"name": "scratch", "mountPath": "/tmp"}]) == [own]
+
+
+def test_a_security_context_replaces_every_fixed_id():
+    assert "10001" not in json.dumps(render(**EVERY_VALUE))
+    # After `helm upgrade --reuse-values` from an older chart, the value is missing.
+    for values in ({}, {"podSecurityContext": None}):
+        context = render(**values)["StatefulSet"]["spec"]["template"]["spec"]["securityContext"]
+        assert context["runAsUser"] == context["runAsGroup"] == context["fsGroup"] == 10001
+
+
+def test_brokers_accept_each_other_on_both_ip_families():
+    [container] = render()["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    assert "--set=peer.listen=[::]:7172" in container["args"]
 
 
 def test_the_chart_has_the_version_of_the_broker():

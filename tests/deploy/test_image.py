@@ -52,6 +52,13 @@ def test_the_volume_keeps_records_when_the_container_is_killed_or_stopped(podman
         podman("rm", "caudal")
 
 
+def test_any_uid_can_write_to_the_data_directory(podman):
+    # Docker gives a new volume the owner and the mode of the image's directory. Podman would give it to the container's user.
+    podman("run", "-d", "--name=caudal", "--image-volume=ignore", "--user=1000680000", "caudal")
+    podman.wait_until_healthy("caudal")
+    podman("exec", "caudal", "caudal", "topic", "create", "orders")
+
+
 def test_every_protocol_works_through_remapped_ports(podman):
     podman(*command("17171:7171"))
     podman.wait_until_healthy("caudal")

@@ -143,6 +143,19 @@ def test_volumes_are_replaced_in_turn_without_a_command(engine):
     assert stored(cluster, "orders") == lines(100)
 
 
+def test_an_existing_volume_opens_under_another_uid(engine):
+    cluster = create_cluster(engine, replicaCount=1)
+    cluster.caudal("topic", "create", "orders", "-p", "1", "-r", "1")
+    cluster.caudal("produce", "orders", input=lines(100))
+    cluster.pods.pop(0).kill()
+    ids = dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"], 1000680000)
+    cluster.configure(replicaCount=1, podSecurityContext=ids | {"fsGroupChangePolicy": "OnRootMismatch"})
+    cluster.scale()
+    cluster.caudal("produce", "orders", input="100\n")
+    assert stored(cluster, "orders") == lines(101)
+    cluster.pods.pop(0).stop()
+
+
 def test_a_single_broker_grows_to_three(engine):
     cluster = create_cluster(engine, replicaCount=1)
     cluster.caudal("topic", "create", "orders", "-p", "1", "-r", "1")

@@ -44,6 +44,9 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
+        {{- with .Values.podSecurityContext }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
@@ -52,6 +55,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+        {{- end }}
       containers:
         - name: caudal
           image: {{ printf "%s:%s" (required "set image.repository to the repository to which you pushed the image" .Values.image.repository) (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -61,7 +65,7 @@ spec:
             - --data-dir=/var/lib/caudal/data
             - --seeds={{ include "caudal.seeds" . }}
             - --set=security.require=true
-            - --set=peer.listen=0.0.0.0:7172
+            - --set=peer.listen=[::]:7172
             # Puts the Service's name into the certificate, for clients that bootstrap with it.
             - --set=node.host={{ $domain }}
             - --set=grpc.advertise=$(POD_NAME).{{ $domain }}:7171
