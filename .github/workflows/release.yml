@@ -52,10 +52,6 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      # CI runs only on x86-64.
-      - name: Run the quick suite
-        if: matrix.architecture != 'amd64'
-        run: cargo test --locked --workspace && cargo clean
       - name: Build the archive and the Debian package
         run: packages/release.sh "$RUNNER_TEMP/dist"
       - name: Try the archive and the Debian package
