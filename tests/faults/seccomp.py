@@ -19,6 +19,7 @@ ALL_BITS = 0xFFFFFFFF
 
 # Calls that fail only with a certain argument: the system call, the argument's position, a mask and the value.
 VARIANTS = {
+    "AF_INET6": ("socket", 0, ALL_BITS, socket.AF_INET6),
     "FS_IOC_GETFLAGS": ("ioctl", 1, ALL_BITS, 0x80086601),
     "MADV_POPULATE_READ": ("madvise", 2, ALL_BITS, 22),
     "MAP_SHARED": ("mmap", 3, mmap.MAP_SHARED, mmap.MAP_SHARED),

@@ -345,7 +345,7 @@ mod tests {
         let map = FileMap::new(&file, 1 << 20).unwrap();
         map.populate(0, 4096).unwrap();
         map.populate(100, 0).unwrap();
-        assert!(map.populate(8192, 4096).is_err());
+        assert!(map.populate(rustix::param::page_size() as u64, 4096).is_err());
         assert!(map.populate(1 << 20, 1).is_err());
         assert_eq!(map.read_through(4000, 200).unwrap_err().raw_os_error(), Some(libc::EFAULT));
         map.read_through(10, 4086).unwrap();

@@ -57,6 +57,9 @@ fn a_shard_reads_an_old_tail_only_while_it_is_cached() {
     let later_ms = entries[699].append_time + FRESH_TAIL_MS as i64;
     let range = |entry: usize| (entries[entry].base_offset, reader.written_end());
     let read = |entry| reader.read_tail(range(entry), ReadLimit::About(100_000), Visibility::ALL, later_ms);
+    // If pages are larger than the file system's blocks, a partly written page counts as cached only once it is loaded.
+    let view = reader.shared.segments().live();
+    view.map.populate(view.end - 1, 1).unwrap();
     evict(&rig, Some(4 * MIB as u64));
     let evicted = uncached_bytes(&rig);
     assert!(read(100).is_none() && reader.record_in_tail(range(100), later_ms).is_none());
