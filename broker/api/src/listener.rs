@@ -19,6 +19,7 @@ pub use caudal_broker_runtime::meters::kafka::ConnectedClient;
 pub use caudal_broker_runtime::meters::requests::{Method, OK, OTHER};
 pub use caudal_broker_runtime::net::accepting::{Accepted, Greeting};
 pub use caudal_broker_runtime::net::connections::Connection;
+pub use caudal_broker_runtime::net::listener::accept as accept_client;
 use caudal_broker_runtime::net::tls::Mode;
 pub use caudal_broker_runtime::net::tls::{Acceptor, Port};
 use tonic::Status;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_api::access::Credentials;
-use caudal_broker_api::listener::Acceptor;
+use caudal_broker_api::listener::{Acceptor, accept_client};
 use caudal_broker_monitoring::Monitor;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONNECTION, HeaderValue};
@@ -98,7 +98,7 @@ async fn accept(listener: std::net::TcpListener, server: Arc<Server>) -> io::Res
     let listener = TcpListener::from_std(listener)?;
     let mut open: Vec<(AbortHandle, watch::Receiver<Activity>)> = Vec::new();
     loop {
-        match listener.accept().await {
+        match accept_client(&listener).await {
             Ok((tcp, from)) => {
                 open.retain(|(task, _)| !task.is_finished());
                 if let Some(at) = to_close(open.iter().map(|(_, activity)| *activity.borrow())) {

@@ -187,7 +187,7 @@ impl Accepting {
     ) {
         self.meter.listeners.lock().push(limit.gauge());
         loop {
-            match listener.accept().await {
+            match super::listener::accept(listener).await {
                 Ok((tcp, peer)) => {
                     let mut socket = Socket::new(tcp);
                     // At the limit, this connection waits here, and further ones wait in the kernel.

@@ -123,7 +123,7 @@ async fn listen_for_silence(transport: &Transport) {
 async fn accept_all(listener: &TcpListener, handshakes: &Arc<Handshakes>) {
     let mut greeted: VecDeque<AbortHandle> = VecDeque::new();
     loop {
-        match listener.accept().await {
+        match crate::net::listener::accept(listener).await {
             Ok((stream, from)) => {
                 greeted.retain(|one| !one.is_finished());
                 if greeted.len() >= limits::PEER_HANDSHAKES_MAX
