@@ -14,7 +14,7 @@ use crate::limits::{RELAY_POLLS_MAX, REQUESTS_PER_SHARD_MAX};
 
 const CONNECTIONS: SharedBudget = SharedBudget {
     name: "connections",
-    unit: "connections of a listener",
+    unit: "connections of the broker",
     advice: "at the limit, new connections wait; close unused ones, or raise the open-file limit or memory_bytes",
 };
 

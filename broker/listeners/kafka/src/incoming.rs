@@ -32,7 +32,7 @@ impl Incoming {
     pub(super) fn next_request(&mut self) -> Result<Option<Bytes>, Error> {
         let Some(frame) = next_request(&mut self.bytes)? else { return Ok(None) };
         self.expected = self.expected.max(frame.len());
-        if frame.len() > READ_AHEAD_MAX {
+        if frame.len() > READ_BYTES {
             // The rest of the buffer would keep the memory of the whole request.
             self.bytes = BytesMut::from(&self.bytes[..]);
         }
