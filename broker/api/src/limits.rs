@@ -192,6 +192,9 @@ pub const ACCESS_APPLIED_WAIT_MS: u64 = 2_000;
 /// A user may use at once what its quota allows in this time.
 pub const QUOTA_BURST_MS: u64 = 1_000;
 
+/// A write request above its quota is rejected after this time. After [`RELAY_MS`], its outcome would be reported as unknown.
+pub const QUOTA_PRODUCE_WAIT_MS: u64 = RELAY_MS - 5_000;
+
 /// A fetch above its quota is answered without records after this time, well before clients give up.
 pub const QUOTA_FETCH_WAIT_MS: u64 = 1_000;
 

@@ -116,3 +116,9 @@ async fn kafka_requests_without_a_response_wait_for_their_quota_before_they_are_
     writers.join_all().await;
     assert_eq!(other.produce(TOPIC, 0, records).await.base_offset, 9 + WRITERS as i64);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_post_that_waits_too_long_for_its_quota_is_throttled_and_has_no_unknown_outcome() {
+    let (secured, limited, _) = start(1).await;
+    assert_eq!(post(&secured, 0, &limited)(), 429);
+}

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::{Charge, LOOK};
 use crate::RequestContext;
-use crate::limits::OPEN_REQUEST_BYTES;
+use crate::limits::{OPEN_REQUEST_BYTES, QUOTA_PRODUCE_WAIT_MS};
 
 pub(super) const ABOVE_QUOTA: Refusal =
     Refusal::Throttled { limit: "the memory for requests that exceed their user's quota" };
@@ -37,10 +37,14 @@ impl RequestContext {
     }
 
     /// # Errors
-    /// `Throttled`: too much waits already.
+    /// `Throttled`: too much waits already, or the wait is too long.
     pub(crate) async fn wait_for_produce_quota(&self) -> Result<(), Refusal> {
         let Some(_memory) = self.reserve_if_delayed(Quota::ProduceBytes)? else { return Ok(()) };
+        let until_ms = self.clock.now().mono_ms + QUOTA_PRODUCE_WAIT_MS;
         while let Some(delay) = self.quota_delay(Quota::ProduceBytes) {
+            if self.clock.now().mono_ms >= until_ms {
+                return Err(Refusal::Throttled { limit: "the user's quota of produced bytes" });
+            }
             sleep(delay.min(LOOK)).await;
         }
         Ok(())
