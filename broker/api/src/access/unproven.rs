@@ -15,16 +15,22 @@ pub(crate) struct Unproven {
     waiting: Mutex<Waiting>,
 }
 
+/// Bounds the search for ended connections, so that a storm of new ones has a constant cost for each.
+const VISITS_PER_CONNECTION: usize = 64;
+
 #[derive(Default)]
 struct Waiting {
     /// The connections of the last [`LOGIN_MS`], with the time of their start.
     recent: VecDeque<(u64, Weak<Closer>)>,
     /// Those of them without a user, by the address of their closer, which `recent` keeps unique.
     unproven: BTreeSet<usize>,
+    /// Connections that were added since those that have ended were last forgotten.
+    added: usize,
 }
 
 impl Waiting {
     fn forget_ended(&mut self) {
+        self.added = 0;
         self.recent.retain(|(_, connection)| {
             let is_open = connection.strong_count() > 0;
             if !is_open {
@@ -55,7 +61,8 @@ impl Unproven {
     pub(crate) fn add(&self, connection: &Arc<Closer>, now_ms: u64) {
         let Some(max) = self.max else { return };
         let mut waiting = self.waiting.lock();
-        if waiting.unproven.len() >= max {
+        waiting.added += 1;
+        if waiting.unproven.len() >= max && waiting.added * VISITS_PER_CONNECTION >= waiting.recent.len() {
             waiting.forget_ended();
         }
         waiting.close_while(|_, count| count >= max);
@@ -75,6 +82,19 @@ impl Unproven {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_storm_at_the_limit_has_a_constant_cost_per_connection() {
+        let unproven = Unproven::new(Some(1000));
+        let connections: Vec<Arc<Closer>> = (0..3000).map(|_| Arc::default()).collect();
+        let mut visited = 0;
+        for connection in &connections {
+            unproven.add(connection, 0);
+            let waiting = unproven.waiting.lock();
+            visited += if waiting.added == 0 { waiting.recent.len() } else { 0 };
+        }
+        assert!((1..=VISITS_PER_CONNECTION * connections.len()).contains(&visited), "{visited}");
+    }
 
     #[test]
     fn strangers_give_way_and_users_stay() {
