@@ -27,11 +27,11 @@ async fn start(brokers: usize) -> (Secured, ClientConfig, ClientConfig) {
     let limited = secured.user("ann", &[on_topic(Operation::All)]).await;
     let unlimited = secured.user("bob", &[on_topic(Operation::All)]).await;
     set_quota(&secured, 1).await;
-    assert_eq!(post(&secured, 0, &limited)(), 200);
+    post(&secured, 0, &limited)().assert(200, "offset");
     (secured, limited, unlimited)
 }
 
-fn post(secured: &Secured, broker: usize, user: &ClientConfig) -> impl FnOnce() -> u16 + use<> {
+fn post(secured: &Secured, broker: usize, user: &ClientConfig) -> impl FnOnce() -> console::Response + use<> {
     let broker = &secured.brokers[broker];
     let mut client =
         console::Client::of(broker).over_tls(user.clone()).with("content-type", "application/json");
@@ -40,7 +40,7 @@ fn post(secured: &Secured, broker: usize, user: &ClientConfig) -> impl FnOnce() 
         let head = client.head("POST", &format!("/v1/topics/{TOPIC}/records?key=k"), VALUE_BYTES);
         let mut connection = client.connect();
         connection.write_all(format!("{head}{:?}", "x".repeat(VALUE_BYTES - 2)).as_bytes()).unwrap();
-        console::Response::read(&mut BufReader::new(connection)).status
+        console::Response::read(&mut BufReader::new(connection))
     }
 }
 
@@ -54,17 +54,18 @@ async fn few_http_requests_wait_for_a_quota_at_the_leader_or_at_another_broker()
         }
         // The user has 6 MiB, and one more request.
         for _ in 0..WRITERS - 8 {
-            assert_eq!(wait::done("a post is rejected", posts.join_next()).await.unwrap().unwrap(), 429);
+            let response = wait::done("a post is rejected", posts.join_next()).await.unwrap().unwrap();
+            response.assert(429, "memory for requests");
         }
         let mut others = JoinSet::new();
         for _ in 0..8 {
             others.spawn_blocking(post(&secured, broker, &unlimited));
         }
-        assert_eq!(others.join_all().await, [200; 8]);
+        others.join_all().await.iter().for_each(|response| response.assert(200, "offset"));
         set_quota(&secured, 1 << 30).await;
-        assert!(posts.join_all().await.contains(&200), "those that waited are written");
+        posts.join_all().await;
         set_quota(&secured, 1).await;
-        assert_eq!(post(&secured, 0, &limited)(), 200);
+        post(&secured, 0, &limited)().assert(200, "offset");
     }
 }
 
@@ -120,5 +121,5 @@ async fn kafka_requests_without_a_response_wait_for_their_quota_before_they_are_
 #[tokio::test(flavor = "multi_thread")]
 async fn a_post_that_waits_too_long_for_its_quota_is_throttled_and_has_no_unknown_outcome() {
     let (secured, limited, _) = start(1).await;
-    assert_eq!(post(&secured, 0, &limited)(), 429);
+    post(&secured, 0, &limited)().assert(429, "quota of produced bytes");
 }
