@@ -29,14 +29,8 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto"
-        | "proto/kafka"
-        | "schema"
-        | "cli/input"
-        | "cli/nss"
-        | "cli/stamp"
-        | "tests/features"
-        | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "schema" | "tests/features" | "examples/kafka/rust" => false,
+        "cli/input" | "cli/nss" | "cli/stamp" => false,
         "client" => matches!(other, "caudal-proto" | "caudal-schema"),
         "examples/orders" => other == "caudal-client",
         "display" | "store" => other == "caudal-proto",
