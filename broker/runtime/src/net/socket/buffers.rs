@@ -181,7 +181,8 @@ impl Drop for Buffers {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::task::{Context, Waker};
 
