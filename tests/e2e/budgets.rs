@@ -28,9 +28,11 @@ async fn health_warns_before_new_groups_are_rejected_and_an_existing_group_still
     assert!(!commit(&broker, &names[25], 10).await);
     assert_eq!(consume(), "b\n");
 
-    let metrics = scrape(&broker);
+    let _connection = std::net::TcpStream::connect(broker.address()).unwrap();
+    let metrics = wait::until("the connection is counted", || {
+        wait::that(scrape(&broker), |metrics| metrics["caudal_budget_used{budget=\"connections\"}"] >= 1.0)
+    });
     assert!(metrics["caudal_budget_used{budget=\"group_bytes\"}"] > 1e6);
-    assert!(metrics["caudal_budget_used{budget=\"connections\"}"] >= 1.0);
     let page = include_str!("../../docs/reference/limits.md");
     for budget in metrics.keys().filter_map(|name| name.strip_prefix("caudal_budget_limit{budget=\"")) {
         assert!(page.contains(&format!("`{}`", budget.trim_end_matches("\"}"))), "undocumented: {budget}");

@@ -119,7 +119,6 @@ pub(crate) fn register(views: &Views, meters: Arc<Meters>, polling: Arc<Permits>
         for shard in &meters.shards {
             all.push((REQUESTS, shard.open_requests.load(Relaxed), REQUESTS_PER_SHARD_MAX));
             all.push((INCOMPLETE, shard.partial_bytes.bytes(), clients.sizes.incomplete_per_shard));
-            // This includes the permit that each shard holds for its next connection.
             for (free, max) in shard.listeners.lock().iter() {
                 all.extend(free.upgrade().map(|free| (CONNECTIONS, max - free.available_permits(), *max)));
             }
