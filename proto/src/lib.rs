@@ -7,6 +7,7 @@
 //! * [`batch`]: the record batch, the format in which records are sent and stored.
 //! * [`body`]: gRPC messages that are sent without a copy of their batches.
 //! * [`authority`] and [`tls`]: the cluster key, its certificates, and how both sides of a connection verify them.
+//! * [`delay`]: the headers and names of delayed delivery.
 //! * [`name`]: checked names of topics and groups.
 //! * [`partitioner`]: the partition of a key.
 //! * [`redrive`]: how dead letters return to their topics.
@@ -49,6 +50,7 @@ pub mod authority;
 pub mod batch;
 pub mod body;
 pub mod checksum;
+pub mod delay;
 pub mod name;
 pub mod partitioner;
 pub mod redrive;

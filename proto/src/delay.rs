@@ -1,0 +1,183 @@
+//! Delayed delivery: the names and the time format on which producers, tools and brokers agree.
+//!
+//! A queue with the setting [`FORWARD_TO`] copies each record of its input topics to a target topic when the record is due.
+//! Until then, the record waits in the partitions of the queue's [`waiting_topic`], which are called rungs.
+
+use std::ops::RangeInclusive;
+
+/// The header in which a producer gives the due time; see [`parse_time`].
+pub const DELIVER_AT: &str = "deliver-at";
+/// The header of a delivered record that has its due time, in ms since the epoch. It replaces [`DELIVER_AT`].
+pub const DUE_HEADER: &str = "__delay.due";
+/// The header that identifies the original record. Repeated deliveries have the same value.
+pub const SOURCE_HEADER: &str = "__delay.source";
+
+/// The queue setting that names the target topic.
+pub const FORWARD_TO: &str = "forward.to";
+/// The queue setting with the delay of records that have no [`DELIVER_AT`] header.
+pub const FORWARD_DELAY_MS: &str = "forward.delay.ms";
+
+/// The partitions of a waiting topic. Rung `k` holds a record for `2^k` seconds, which is three days in the last one.
+pub const RUNGS: i32 = 19;
+
+/// The configuration of a waiting topic. Only its queue removes records, and they grow by the headers that it adds.
+pub const WAITING_CONFIG: [(&str, &str); 6] = [
+    ("cleanup.policy", "delete"),
+    ("durability", "synced"),
+    ("max.message.bytes", "16777216"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+    ("segment.ms", "21600000"),
+];
+
+/// The times that can be written with 13 digits: from September 2001 to November 2286.
+const TIMES_MS: RangeInclusive<i64> = 1_000_000_000_000..=9_999_999_999_999;
+const ANNOTATION_PREFIX: &str = "caudal.delay.";
+/// Bytes of an invalid time that an error repeats.
+const SHOWN_BYTES: usize = 64;
+
+/// The topic in which the records of a forwarding queue wait.
+pub fn waiting_topic(queue: &str) -> String {
+    format!("{queue}.waiting")
+}
+
+/// The annotation that marks a topic as an input of this forwarding queue. Producers may not be allowed to describe the queue,
+/// but they can read the annotations of their topic. Any value that is not empty counts.
+pub fn annotation(queue: &str) -> String {
+    format!("{ANNOTATION_PREFIX}{queue}")
+}
+
+/// The queue that an [`annotation`] names; `None` for any other annotation.
+pub fn forwarder_of(annotation: &str) -> Option<&str> {
+    annotation.strip_prefix(ANNOTATION_PREFIX)
+}
+
+/// Why a record cannot be scheduled.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DelayError {
+    /// The text has neither of the two formats.
+    #[error(
+        "{text:?} is not a valid delivery time: use RFC 3339 with a time zone, such as 2027-03-01T08:00:00Z, or 13 digits \
+         of milliseconds since the epoch"
+    )]
+    InvalidTime {
+        /// The beginning of the text.
+        text: String,
+    },
+    /// Such a time usually results from a wrong unit or a missing value.
+    #[error(
+        "the delivery time, {ms} ms since the epoch, is not between the years 2001 and 2286: check its unit"
+    )]
+    OutOfRange {
+        /// The time.
+        ms: i64,
+    },
+    /// The topic has no [`annotation`].
+    #[error(
+        "no queue forwards the records of topic {topic:?}, so they cannot be delayed: write to the input topic of a queue \
+         that was created with `caudal queue create NAME --topic INPUT --forward-to TARGET`"
+    )]
+    NotForwarded {
+        /// The topic's name.
+        topic: String,
+    },
+}
+
+/// Checks, by the names of its annotations, that a queue forwards the records of a topic.
+///
+/// # Errors
+/// [`DelayError::NotForwarded`].
+pub fn check_forwarded<'a>(
+    topic: &str,
+    annotations: impl IntoIterator<Item = &'a String>,
+) -> Result<(), DelayError> {
+    if annotations.into_iter().any(|name| forwarder_of(name).is_some()) {
+        return Ok(());
+    }
+    Err(DelayError::NotForwarded { topic: topic.to_owned() })
+}
+
+/// Converts the value of [`DELIVER_AT`] to ms since the epoch. It is RFC 3339 with a time zone, or exactly 13 digits of
+/// milliseconds, so that seconds are not mistaken for a time in 1970. Fractions of a millisecond are rounded up.
+///
+/// # Errors
+/// The value has another format, or is not between the years 2001 and 2286.
+pub fn parse_time(value: &[u8]) -> Result<i64, DelayError> {
+    let Some(ms) = std::str::from_utf8(value).ok().and_then(milliseconds) else {
+        let text = String::from_utf8_lossy(&value[..value.len().min(SHOWN_BYTES)]).into_owned();
+        return Err(DelayError::InvalidTime { text });
+    };
+    check_range(ms)
+}
+
+/// The value of [`DELIVER_AT`] for a time in ms since the epoch.
+///
+/// # Errors
+/// The time is not between the years 2001 and 2286.
+pub fn format_time(ms: i64) -> Result<String, DelayError> {
+    check_range(ms).map(|ms| ms.to_string())
+}
+
+fn milliseconds(text: &str) -> Option<i64> {
+    if text.len() == 13 && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return text.parse().ok();
+    }
+    let time: jiff::Timestamp = text.parse().ok()?;
+    Some(time.as_millisecond() + i64::from(time.subsec_nanosecond() % 1_000_000 > 0))
+}
+
+fn check_range(ms: i64) -> Result<i64, DelayError> {
+    if TIMES_MS.contains(&ms) { Ok(ms) } else { Err(DelayError::OutOfRange { ms }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    #[test]
+    fn a_time_is_never_rounded_down() {
+        assert_eq!(parse_time(b"2026-11-25T08:00:00Z"), Ok(1_795_593_600_000));
+        assert_eq!(parse_time(b"2026-11-25 09:00:00.250001+01:00"), Ok(1_795_593_600_251));
+    }
+
+    #[test]
+    fn an_ambiguous_time_is_rejected() {
+        let numbers = ["1795593600", "1795593600000000", "0001795593600", "+795593600000", "1795593600.25"];
+        let texts = ["", "+3d", "2026-11-25", "2026-11-25T08:00:00", "0001-01-01T00:00:00Z"];
+        for text in numbers.into_iter().chain(texts) {
+            assert!(parse_time(text.as_bytes()).is_err(), "{text}");
+        }
+        assert!(format_time(1_795_593_600).is_err());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        fn both_formats_give_the_same_time(ms in TIMES_MS, minutes in -840..=840) {
+            let offset = jiff::tz::Offset::from_seconds(minutes * 60).unwrap();
+            let text = jiff::Timestamp::from_millisecond(ms).unwrap().display_with_offset(offset).to_string();
+            prop_assert_eq!(parse_time(text.as_bytes()), Ok(ms));
+            prop_assert_eq!(parse_time(format_time(ms).unwrap().as_bytes()), Ok(ms));
+        }
+
+        #[test]
+        fn a_damaged_time_is_in_range_or_has_a_short_error(
+            text in "[0-9]{12,14}|[0-9]{4}-11-25T08:00:00(\\.[0-9]{1,12})?(Z|[+-][0-9]{2}:00)|.{0,900}",
+            damage in proptest::option::of(any::<(prop::sample::Index, u8)>()),
+        ) {
+            let mut value = text.into_bytes();
+            if let Some((index, byte)) = damage {
+                value.insert(index.index(value.len() + 1), byte);
+            }
+            match parse_time(&value) {
+                Ok(ms) => prop_assert_eq!(ms.to_string().len(), 13),
+                Err(error) => prop_assert!(error.to_string().len() < 600),
+            }
+        }
+    }
+}
