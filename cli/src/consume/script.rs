@@ -54,6 +54,7 @@ impl Ended {
 impl Script {
     pub(super) fn start(
         script: &str,
+        queue: &str,
         message: &QueueMessage,
         decoded: &Decoded,
         input: Vec<u8>,
@@ -62,6 +63,7 @@ impl Script {
         // In a group of its own, so that Ctrl-C lets it finish.
         command.arg("-c").arg(script).process_group(0).stdin(Stdio::piped()).stderr(Stdio::piped());
         command.env_remove("CAUDAL_RECORD_KEY").envs([
+            ("CAUDAL_RECORD_QUEUE", queue.to_owned()),
             ("CAUDAL_RECORD_TOPIC", record.topic.to_string()),
             ("CAUDAL_RECORD_PARTITION", record.partition.to_string()),
             ("CAUDAL_RECORD_OFFSET", record.offset.to_string()),
