@@ -143,18 +143,33 @@ fn deliveries(outcome: &str) -> String {
 }
 
 #[test]
+fn a_final_slash_names_the_same_endpoint() {
+    let secrets = Secrets::new(SECRET);
+    let broker = secrets.fixture().topic("t").broker();
+    let signed = Sender::new(Client::of(&broker), &broker).signed("github", SECRET, now(), EVENT);
+    post(&signed, "github/", EVENT).assert(200, "offset");
+    post(&signed, "github/more", EVENT).assert(404, "no webhook endpoint");
+}
+
+#[test]
 fn each_scheme_stores_the_exact_body_with_its_id_and_type_and_no_signature() {
     let secrets = Secrets::new(&format!("# Two are valid.\r\n{OTHER_SECRET}\r\n\r\n  {SECRET}  \r\n"));
     let broker = secrets.fixture().topic("t").broker();
     let sender = Sender::new(Client::of(&broker), &broker);
+    let time = now();
     for (offset, scheme) in SCHEMES.into_iter().enumerate() {
-        sender.deliver(scheme, SECRET, EVENT).assert(200, &format!(r#""offset":{offset}"#));
+        post(&sender.signed(scheme, SECRET, time, EVENT), scheme, EVENT)
+            .assert(200, &format!(r#""offset":{offset}"#));
     }
     assert_eq!(broker.ok("consume t -e -f %v"), EVENT.repeat(4));
-    let expected = "evt_1 webhook_endpoint=stripe;webhook_id=evt_1;webhook_type=paid;\n\
-        guid-1 webhook_endpoint=github;webhook_id=guid-1;webhook_type=issues;webhook_action=é;\n\
-        hook-1 webhook_endpoint=shopify;webhook_id=hook-1;webhook_type=orders/paid;webhook_shop=a.example;\n\
-        msg_1 webhook_endpoint=standard;webhook_id=msg_1;webhook_type=paid;\n";
+    let expected = format!(
+        "evt_1 webhook_endpoint=stripe;webhook_id=evt_1;webhook_type=paid;\n\
+        guid-1 webhook_endpoint=github;webhook_id=guid-1;webhook_type=issues;webhook_action=é;\
+        x-github-delivery=guid-1;x-github-event=issues;\n\
+        hook-1 webhook_endpoint=shopify;webhook_id=hook-1;webhook_type=orders/paid;webhook_shop=a.example;\
+        x-shopify-shop-domain=a.example;x-shopify-topic=orders/paid;x-shopify-webhook-id=hook-1;\n\
+        msg_1 webhook_endpoint=standard;webhook_id=msg_1;webhook_type=paid;webhook-id=msg_1;webhook-timestamp={time};\n"
+    );
     assert_eq!(broker.ok(("consume t -e -f", [r"%k %h{%k=%v;}\n"])), expected);
 
     // An array is not split, and a large body is verified on another thread.
@@ -168,6 +183,58 @@ fn each_scheme_stores_the_exact_body_with_its_id_and_type_and_no_signature() {
     let chunked =
         head.replace("content-length: 0", "transfer-encoding: chunked") + "1\r\na\r\n2\r\nbc\r\n0\r\n\r\n";
     exchange(&mut BufReader::new(sender.0.connect()), &chunked).assert(200, r#""offset":6"#);
+}
+
+#[test]
+fn the_action_is_found_in_a_github_form_and_the_body_stays_exact() {
+    let secrets = Secrets::new(SECRET);
+    let broker = secrets.fixture().topic("t").broker();
+    let sender = Sender::new(Client::of(&broker), &broker);
+    for (body, action) in [
+        ("payload=%7B%22title%22%3A%22a%26b%22%2C+%22action%22%3A%22%C3%A9+%2B%22%7D", Some("é +")),
+        (r#"{"title": "&payload=%22", "action": "a+b"}"#, Some("a+b")),
+        ("payload=%7B%22action%22%3A%FF%", None),
+        ("payload=", None),
+    ] {
+        sender.deliver("github", SECRET, body).assert(200, "offset");
+        assert_eq!(broker.ok("consume t -o -1 -e -f %v"), body);
+        let headers = broker.ok(r"consume t -o -1 -e -f %h{%k=%v\n}");
+        assert_eq!(headers.lines().find_map(|line| line.strip_prefix("webhook_action=")), action, "{body}");
+    }
+}
+
+#[test]
+fn a_record_keeps_the_headers_of_its_vendor_except_signatures_and_credentials() {
+    let secrets = Secrets::new(SECRET);
+    let broker = secrets.fixture().topic("t").broker();
+    let mut client = Sender::new(Client::of(&broker), &broker).signed("shopify", SECRET, 0, EVENT);
+    let kept = [
+        ("X-Shopify-Triggered-At", "2026-03-29T18:00:27.877041743Z"),
+        ("X-Shopify-Event-Id", "event-1"),
+        ("X-Shopify-API-Version", "2026-01"),
+        ("X-Shopify-Test", "true"),
+        ("Shopify-Handle", "orders"),
+    ];
+    for (name, value) in kept {
+        client = client.with(name, value);
+    }
+    let credentials = ["Shopify-Hmac-Sha256", "X-Shopify-Access-Token", "Authorization", "Cookie"];
+    let foreign = ["X-GitHub-Event", "X-Forwarded-For", "webhook_action", "deliver-at"];
+    for name in credentials.into_iter().chain(foreign) {
+        client = client.with(name, "omitted");
+    }
+    client = client.with("X-Shopify-Long", &"omitted".repeat(40));
+    for number in 0..40 {
+        client = client.with(format!("X-Shopify-Z{number}").leak(), "filler");
+    }
+    post(&client, "shopify", EVENT).assert(200, "offset");
+
+    let headers = broker.ok(r"consume t -e -f %h{%k=%v\n}");
+    for (name, value) in kept {
+        assert!(headers.contains(&format!("\n{}={value}\n", name.to_lowercase())), "{headers}");
+    }
+    assert!(!headers.contains("omitted") && !headers.contains("hmac"), "{headers}");
+    assert_eq!(headers.lines().filter(|line| line.contains("shopify-")).count(), 32);
 }
 
 #[test]

@@ -153,8 +153,11 @@ pub const WEBHOOK_SECRET_BYTES_MIN: usize = 16;
 /// The signatures of one delivery that are compared. A sender has one for each of its secrets.
 pub const WEBHOOK_SIGNATURES_MAX: usize = 16;
 
-/// An event's id or type.
+/// An event's id or type, and the name or the value of a vendor's header.
 pub const WEBHOOK_TEXT_BYTES_MAX: usize = 256;
+
+/// The vendor's headers that a record keeps. Senders have about ten, and a Pub/Sub client can publish at most 100 again.
+pub const WEBHOOK_VENDOR_HEADERS_MAX: usize = 32;
 
 /// A body up to this size is verified on the shard's thread.
 pub const WEBHOOK_INLINE_BYTES_MAX: usize = 32 * 1024;

@@ -211,7 +211,7 @@ impl SignedDelivery {
         };
         let mut headers =
             vec![(schemes::ENDPOINT, Some(endpoint.name.as_bytes())), (schemes::ID, Some(id.as_bytes()))];
-        headers.extend(event.details.iter().map(|(name, value)| (*name, Some(value.as_bytes()))));
+        headers.extend(event.details.iter().map(|(name, value)| (name.as_str(), Some(value.as_bytes()))));
 
         // With the id as the key, a queue that is ordered by key never runs two deliveries of one event at the same time.
         let partition = by_key(id.as_bytes(), topic.partition_count());

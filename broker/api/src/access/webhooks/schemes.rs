@@ -10,7 +10,9 @@ use serde_json::value::RawValue;
 use tonic::codegen::http::HeaderMap;
 
 use crate::access::keys::hex;
-use crate::limits::{WEBHOOK_SIGNATURES_MAX, WEBHOOK_SKEW_MS_MAX, WEBHOOK_TEXT_BYTES_MAX};
+use crate::limits::{
+    WEBHOOK_SIGNATURES_MAX, WEBHOOK_SKEW_MS_MAX, WEBHOOK_TEXT_BYTES_MAX, WEBHOOK_VENDOR_HEADERS_MAX,
+};
 
 /// The names of record headers. Users' queue filters depend on them.
 pub(super) const ENDPOINT: &str = "webhook_endpoint";
@@ -18,6 +20,10 @@ pub(super) const ID: &str = "webhook_id";
 const TYPE: &str = "webhook_type";
 const ACTION: &str = "webhook_action";
 const SHOP: &str = "webhook_shop";
+
+/// A header with one of these in its name is never stored: with a signature, a reader of the topic could repeat the delivery.
+const SECRET_WORDS: [&str; 9] =
+    ["signature", "hmac", "token", "secret", "key", "password", "credential", "auth", "cookie"];
 
 pub(super) struct Scheme {
     /// As in the configuration.
@@ -36,6 +42,10 @@ pub(super) struct Scheme {
     pub(super) id: Source,
     /// Further record headers, which are omitted if the delivery lacks them.
     details: &'static [(&'static str, Source)],
+    /// The request headers with these prefixes are the vendor's, and the record keeps them.
+    vendor_prefixes: &'static [&'static str],
+    /// If set, the body may be a URL-encoded form that begins with this text, and has the JSON in that field.
+    form_prefix: Option<&'static str>,
 }
 
 /// Where a delivery has a value.
@@ -71,6 +81,8 @@ pub(super) static SCHEMES: [Scheme; 4] = [
         timestamp: Some(Source::Item("t=")),
         id: Source::Field("id"),
         details: &[(TYPE, Source::Field("type"))],
+        vendor_prefixes: &["stripe-"],
+        form_prefix: None,
     },
     Scheme {
         name: "github",
@@ -83,6 +95,8 @@ pub(super) static SCHEMES: [Scheme; 4] = [
         timestamp: None,
         id: Source::Header(&["x-github-delivery"]),
         details: &[(TYPE, Source::Header(&["x-github-event"])), (ACTION, Source::Field("action"))],
+        vendor_prefixes: &["x-github-"],
+        form_prefix: Some("payload="),
     },
     // The headers without `x-` are those of Shopify's Events.
     Scheme {
@@ -100,6 +114,8 @@ pub(super) static SCHEMES: [Scheme; 4] = [
             (ACTION, Source::Header(&["shopify-action"])),
             (SHOP, Source::Header(&["x-shopify-shop-domain", "shopify-shop-domain"])),
         ],
+        vendor_prefixes: &["x-shopify-", "shopify-"],
+        form_prefix: None,
     },
     // Standard Webhooks. Services that send through Svix use the same scheme with its older header names.
     Scheme {
@@ -113,6 +129,8 @@ pub(super) static SCHEMES: [Scheme; 4] = [
         timestamp: Some(Source::Header(&["webhook-timestamp", "svix-timestamp"])),
         id: Source::Header(&["webhook-id", "svix-id"]),
         details: &[(TYPE, Source::Field("type"))],
+        vendor_prefixes: &["webhook-", "svix-"],
+        form_prefix: None,
     },
 ];
 
@@ -126,7 +144,7 @@ pub(super) struct Claim {
 /// What a verified delivery says about its event.
 pub(super) struct Event {
     pub(super) id: Option<String>,
-    pub(super) details: Vec<(&'static str, String)>,
+    pub(super) details: Vec<(String, String)>,
 }
 
 impl Scheme {
@@ -156,11 +174,34 @@ impl Scheme {
     }
 
     pub(super) fn event(&self, headers: &HeaderMap, body: &[u8]) -> Event {
+        // The body shows whether it is a form, because the content type is not signed.
+        let is_form = self.form_prefix.is_some_and(|prefix| body.starts_with(prefix.as_bytes()));
+        let field = if is_form { form_urlencoded::parse(body).next() } else { None };
+        let json = field.as_ref().map_or(body, |(_, value)| value.as_bytes());
+
         let mut details = Vec::new();
         for (name, source) in self.details {
-            details.extend(self.read(*source, headers, body).map(|value| (*name, value)));
+            details.extend(self.read(*source, headers, json).map(|value| ((*name).to_owned(), value)));
         }
-        Event { id: self.read(self.id, headers, body), details }
+        details.extend(self.vendor_headers(headers));
+        Event { id: self.read(self.id, headers, json), details }
+    }
+
+    /// Sorted by their names, which are in lower case. Of a repeated header, the first value counts.
+    fn vendor_headers(&self, headers: &HeaderMap) -> Vec<(String, String)> {
+        let mut kept = Vec::new();
+        for name in headers.keys() {
+            let name = name.as_str();
+            let is_vendors = self.vendor_prefixes.iter().any(|prefix| name.starts_with(prefix));
+            let is_secret = SECRET_WORDS.iter().any(|word| name.contains(word));
+            let value = header(headers, &[name]).unwrap_or_default();
+            if is_vendors && !is_secret && is_short_line(name) && is_short_line(value) {
+                kept.push((name.to_owned(), value.to_owned()));
+            }
+        }
+        kept.sort();
+        kept.truncate(WEBHOOK_VENDOR_HEADERS_MAX);
+        kept
     }
 
     /// `None` unless the value is one short line of text.
@@ -174,9 +215,7 @@ impl Scheme {
                 serde_json::from_str(json.get()).ok()?
             }
         };
-        let is_valid =
-            (1..=WEBHOOK_TEXT_BYTES_MAX).contains(&value.len()) && !value.contains(char::is_control);
-        is_valid.then_some(value)
+        is_short_line(&value).then_some(value)
     }
 
     /// The items of the signature's header that have a prefix, without it.
@@ -192,6 +231,10 @@ impl Scheme {
 
 fn header<'a>(headers: &'a HeaderMap, names: &[&str]) -> Option<&'a str> {
     names.iter().find_map(|name| headers.get(*name))?.to_str().ok()
+}
+
+fn is_short_line(text: &str) -> bool {
+    (1..=WEBHOOK_TEXT_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control)
 }
 
 fn base64(bytes: &[u8]) -> String {
