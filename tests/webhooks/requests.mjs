@@ -8,6 +8,7 @@ import { Webhook } from "standardwebhooks";
 import Stripe from "stripe";
 
 const JSON_TYPE = { "Content-Type": "application/json" };
+const FORM_TYPE = { "Content-Type": "application/x-www-form-urlencoded" };
 
 const BUILDERS = {
   stripe({ id, type, data, secret, time }) {
@@ -16,10 +17,11 @@ const BUILDERS = {
     const signature = Stripe.webhooks.generateTestHeaderString({ payload: body, secret, timestamp });
     return { body, headers: { ...JSON_TYPE, "Stripe-Signature": signature } };
   },
-  async github({ id, type, data, secret }) {
-    const body = JSON.stringify(data);
+  async github({ id, type, data, secret, form }) {
+    const payload = JSON.stringify(data);
+    const body = form ? new URLSearchParams({ payload }).toString() : payload;
     const signature = await sign(secret, body);
-    return { body, headers: { ...JSON_TYPE, "X-Hub-Signature-256": signature, "X-GitHub-Delivery": id, "X-GitHub-Event": type } };
+    return { body, headers: { ...(form ? FORM_TYPE : JSON_TYPE), "X-Hub-Signature-256": signature, "X-GitHub-Delivery": id, "X-GitHub-Event": type } };
   },
   shopify({ id, type, data, secret, prefix = "X-Shopify" }) {
     const body = JSON.stringify(data);

@@ -6,15 +6,16 @@ import json
 import os
 import re
 import secrets
+import shlex
 import subprocess
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from testbed import PATIENCE
+from testbed import PATIENCE, Door
 
-GUIDE = Path(__file__).parents[2] / "docs/guides/webhooks.md"
+GUIDES = Path(__file__).parents[2] / "docs/guides"
 
 
 @dataclass
@@ -42,7 +43,16 @@ def new_secret() -> str:
     return "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()
 
 
-def guide_block(language: str, containing: str) -> str:
-    blocks: list[tuple[str, str]] = re.findall(r"^```(\w*)\n(.*?)^```", GUIDE.read_text(), re.DOTALL | re.MULTILINE)
+def guide_block(language: str, containing: str, guide: str = "webhooks.md") -> str:
+    blocks: list[tuple[str, str]] = re.findall(r"^```(\w*)\n(.*?)^```", (GUIDES / guide).read_text(), re.DOTALL | re.MULTILINE)
     [code] = [code for name, code in blocks if name == language and containing in code]
     return code
+
+
+def run_guide_commands(brokers: Door, prefix: str) -> None:
+    """Runs the guide's `caudal` commands that begin with a prefix."""
+    lines = (GUIDES / "webhooks.md").read_text().replace("\\\n", "").splitlines()
+    commands = [shlex.split(line, comments=True) for line in lines if line.startswith(prefix)]
+    assert commands, prefix
+    for command in commands:
+        brokers.must(*command[1:])

@@ -61,6 +61,20 @@ def test_a_signed_event_reaches_the_script_once(broker, tmp_path, monkeypatch, s
     assert ran == {"ran-id-1": requests[0].body, "ran-id-3": requests[3].body}
 
 
+def test_queues_that_share_a_directory_each_run_a_github_form_once(broker, tmp_path, monkeypatch):
+    event = {"vendor": "github", "id": "id-1", "type": "issues", "data": {**DATA, "action": "opened"}, "secret": SECRETS["github"], "form": True}
+    requests = build([event, event])
+    assert post(broker, "/v1/webhooks/github", requests) == [200, 200]
+
+    monkeypatch.chdir(tmp_path)
+    subprocess.run(["sh", "-ec", guide_block("sh", "cat > once.sh")], check=True, timeout=PATIENCE)
+    for queue in ("mail", "chat"):
+        broker.must("queue", "create", queue, "--topic", "signed", "--filter", 'headers.webhook_action = "opened"')
+        broker.must("consume", "--queue", queue, "-e", "--exec", 'sh once.sh tee -a "ran-$CAUDAL_RECORD_QUEUE"')
+    ran = {file.name: file.read_bytes() for file in tmp_path.glob("ran-*")}
+    assert ran == {"ran-mail": requests[0].body, "ran-chat": requests[0].body}
+
+
 def test_a_cloudevent_reaches_the_script_of_its_type(broker):
     types = ["order.cancelled", "order.paid", "order.cancelled"]
     requests = build([{"vendor": "cloudevents", "id": f"id-{at}", "type": name, "data": {**DATA, "at": at}} for at, name in enumerate(types)])

@@ -1,0 +1,5 @@
+"""Keeps the workers' client libraries away from Google."""
+
+from testbed import offline
+
+offline.isolate()
