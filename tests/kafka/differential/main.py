@@ -33,7 +33,7 @@ def common_versions(codec, brokers):
             keys = connection.call("ApiVersions", 0)["apiKeys"]
         ranges.append({codec.api_names[key["apiKey"]]: set(range(key["minVersion"], key["maxVersion"] + 1)) for key in keys})
     versions = {api: sorted(ranges[0][api] & supported) for api, supported in ranges[1].items()}
-    # Both advertise older versions of Produce for the sake of librdkafka, and reject them.
+    # Kafka advertises Produce 0 to 2 for the sake of librdkafka, but only Caudal accepts them.
     return versions | {"Produce": [version for version in versions["Produce"] if version >= 3]}
 
 

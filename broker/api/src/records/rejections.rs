@@ -1,4 +1,4 @@
-//! Logs the writes that a listener rejects, for senders that discard their data without showing the response to anybody.
+//! Logs the requests that a listener rejects, for senders that discard their data without showing the response to anybody.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,13 @@ use crate::access::ClientConnection;
 use crate::errors::shown;
 use crate::limits::{REJECTION_LOG_KINDS_MAX, REJECTION_LOG_MS};
 
-/// A topic and a status. Topics that do not exist count as one, so that a client cannot invent kinds.
-type Kind = (Option<TopicId>, u16);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    /// A topic and a status. Topics that do not exist count as one, so that a client cannot invent kinds.
+    Write(Option<TopicId>, u16),
+    /// The key of a Kafka request.
+    OldRequest(i16),
+}
 
 /// Limits the log to one message for each kind of rejection in [`REJECTION_LOG_MS`].
 #[derive(Default)]
@@ -45,9 +50,14 @@ impl RejectionLog {
 }
 
 impl RequestContext {
+    /// `None` if an outdated version of this Kafka request was logged recently. Otherwise the number of omitted warnings.
+    pub fn admit_old_request_warning(&self, api_key: i16) -> Option<u64> {
+        self.rejections.admit(Kind::OldRequest(api_key), self.clock.now().mono_ms)
+    }
+
     /// Logs that an HTTP request to write a topic has failed with `status`. The client need not have logged in.
     pub fn log_rejected_write(&self, client: &ClientConnection, topic: &str, status: u16, problem: &str) {
-        let kind = (self.views.topic_by_name(topic).map(|topic| topic.id), status);
+        let kind = Kind::Write(self.views.topic_by_name(topic).map(|topic| topic.id), status);
         let Some(omitted) = self.rejections.admit(kind, self.clock.now().mono_ms) else { return };
         tracing::warn!(
             topic = ?shown(topic),
@@ -63,9 +73,10 @@ impl RequestContext {
 #[test]
 fn each_kind_is_logged_once_in_an_interval_and_the_kinds_are_bounded() {
     let log = RejectionLog::default();
-    let admitted = [0, 1, REJECTION_LOG_MS - 1, REJECTION_LOG_MS].map(|now_ms| log.admit((None, 0), now_ms));
+    let admitted =
+        [0, 1, REJECTION_LOG_MS - 1, REJECTION_LOG_MS].map(|now_ms| log.admit(Kind::Write(None, 0), now_ms));
     assert_eq!(admitted, [Some(0), None, None, Some(2)]);
-    let others = (1..2000).filter_map(|status| log.admit((None, status), REJECTION_LOG_MS));
+    let others = (1..2000).filter_map(|status| log.admit(Kind::Write(None, status), REJECTION_LOG_MS));
     assert_eq!(others.count(), REJECTION_LOG_KINDS_MAX - 1);
-    assert_eq!(log.admit((None, 2000), 2 * REJECTION_LOG_MS), Some(0));
+    assert_eq!(log.admit(Kind::Write(None, 2000), 2 * REJECTION_LOG_MS), Some(0));
 }

@@ -32,6 +32,7 @@ use super::limits::{
     ELEMENT_MEMORY_BYTES, EXPANDS_FROM_BYTES, ORDINARY_REQUEST_BYTES, READ_BYTES, SEND_STEP_BYTES,
     WRITE_PIECES_MAX,
 };
+use super::old_requests::{self, OldRequest};
 use super::produce::Produces;
 use super::throttle::{self, Throttle};
 use super::{Kafka, sasl, share, table};
@@ -52,6 +53,9 @@ pub(super) enum Closed {
         /// Its version.
         version: i16,
     },
+    /// A warning has the details, unless there were too many.
+    #[error("its request is too old")]
+    TooOld,
     /// A batch was refused whose producer wants no answer, a limit is exceeded, or a transactional producer has a newer connection.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -85,6 +89,7 @@ pub(super) fn serve(kafka: Kafka, io: Connection, client: ClientConnection) -> T
 pub(super) fn log_end(peer: SocketAddr, why: &Closed) {
     match why {
         Closed::Socket(error) => tracing::debug!(%peer, "a Kafka client's connection ended: {error}"),
+        Closed::TooOld => tracing::debug!(%peer, "a Kafka client's connection is closed: {why}"),
         why => tracing::info!(%peer, "a Kafka client's connection is closed: {why}"),
     }
 }
@@ -270,12 +275,20 @@ impl Session {
 
     /// Begins a `Produce` request. Any other request is returned, to be answered after the earlier ones.
     async fn begin(&mut self, frame: Bytes) -> Result<Option<SingleRequest>, Closed> {
-        let (header, body) = match RequestHeader::read(frame) {
+        let (header, body) = match RequestHeader::read(frame.clone()) {
             Err(Error::UnsupportedVersion { api: Api::ApiVersions, correlation_id, .. }) => {
                 return Ok(Some(SingleRequest::Newer { correlation_id }));
             }
+            Err(Error::UnsupportedVersion { api, version, .. }) if version < *api.versions().start() => {
+                let client_id = old_requests::client_id(&frame).unwrap_or_default();
+                let request = OldRequest { api, version, lowest_version: *api.versions().start(), client_id };
+                let remedy = "upgrade the client, or configure it for a newer broker";
+                request.warn(&self.kafka.context, self.io.peer(), remedy);
+                return Err(Closed::TooOld);
+            }
             read => read?,
         };
+        drop(frame);
         let (api, version) = (header.api, header.version);
         if api == Api::ApiVersions && !table::is_offered(&header) {
             return Ok(Some(SingleRequest::Newer { correlation_id: header.correlation_id }));
@@ -285,7 +298,7 @@ impl Session {
         if api != Api::Produce {
             return Ok(Some(SingleRequest::Request(header, body)));
         }
-        self.produces.begin(&self.kafka, &header, body, &mut self.throttle).await?;
+        self.produces.begin(&self.kafka, self.io.peer(), &header, body, &mut self.throttle).await?;
         Ok(None)
     }
 

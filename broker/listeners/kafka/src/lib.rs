@@ -25,6 +25,7 @@ mod incoming;
 pub mod limits;
 mod list_offsets;
 mod metadata;
+mod old_requests;
 mod permissions;
 mod produce;
 mod producers;

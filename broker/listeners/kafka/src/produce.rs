@@ -1,6 +1,9 @@
 //! `Produce`: sends batches to their shards, for all requests of a connection at once, and answers in order.
 
+mod message_set;
 mod pending;
+
+use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes};
 use caudal_broker_api::access::Quota;
@@ -17,13 +20,14 @@ use super::affinity::Streak;
 use super::connection::Closed;
 use super::first_sequences::{FirstSequences, Position, topic_key};
 use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MESSAGES_MAX, PRODUCE_MS_MAX};
+use super::old_requests::OldRequest;
 use super::sequence_gaps::Refused;
 use super::throttle::{self, Throttle};
 use super::{Kafka, codes};
 use crate::{topic_lookup, transactions};
 
-/// The lowest version that is accepted; see `table.rs`.
-pub(super) const VERSION_MIN: i16 = 3;
+/// Older versions have message sets instead of record batches.
+const BATCHES_FROM: i16 = 3;
 
 /// From this version on, a transactional batch adds its partition to the transaction.
 const ADDS_FROM: i16 = 12;
@@ -48,6 +52,8 @@ pub(super) struct Produces {
 
 /// What all batches of a request share.
 struct Shared<'a> {
+    peer: SocketAddr,
+    header: &'a RequestHeader,
     /// `None` if the request has an invalid value.
     acks: Option<Acks>,
     transaction: Option<Transaction<'a>>,
@@ -78,18 +84,16 @@ impl Produces {
     /// Sends the batches of a request to their shards.
     ///
     /// # Errors
-    /// The request is malformed or too old, or a batch was refused whose producer wants no answer.
+    /// The request is malformed, or a batch was refused whose producer wants no answer.
     pub(super) async fn begin(
         &mut self,
         kafka: &Kafka,
+        peer: SocketAddr,
         header: &RequestHeader,
         body: Bytes,
         throttle: &mut Throttle,
     ) -> Result<(), Closed> {
         let (api, version) = (header.api, header.version);
-        if version < VERSION_MIN {
-            return Err(Closed::NotOffered { api, version });
-        }
         let request: Request = header.body(body)?;
         let acks = match request.acks {
             -1 => Some(Acks::All),
@@ -116,7 +120,7 @@ impl Produces {
         });
         let transaction =
             request.transactional_id.as_deref().map(|id| Transaction { id, adds: version >= ADDS_FROM });
-        let shared = Shared { acks, transaction, quota };
+        let shared = Shared { peer, header, acks, transaction, quota };
         let mut result = Ok(());
         for topic in request.topic_data {
             result = self.begin_topic(kafka, topic, &shared).await;
@@ -158,8 +162,15 @@ impl Produces {
                 shared.quota.clone()?;
                 check_single(&batch).map(|()| view)
             });
+            let checked = match checked {
+                Ok(view) if shared.header.version < BATCHES_FROM && message_set::is_message_set(&batch) => {
+                    // Boxed, or every connection would carry the memory of a conversion.
+                    Box::pin(convert(kafka, shared, view, &batch)).await.map(|batch| (view, batch))
+                }
+                checked => checked.map(|view| (view, batch)),
+            };
             let added = match checked {
-                Ok(partition) => {
+                Ok((partition, batch)) => {
                     self.wait_for_room(kafka).await?;
                     // As in Kafka, the request's transactional id is not even checked for other batches.
                     let transaction = shared
@@ -293,6 +304,26 @@ impl Produces {
     }
 }
 
+/// Converts a message set to a batch, and warns if it is compressed.
+async fn convert(
+    kafka: &Kafka,
+    shared: &Shared<'_>,
+    partition: &PartitionHandle,
+    set: &[u8],
+) -> Result<Bytes, Refusal> {
+    let converted = message_set::convert(&kafka.context, partition, set).await;
+    if converted.as_ref().is_err_and(message_set::is_compressed) {
+        let request = OldRequest {
+            api: Api::Produce,
+            version: shared.header.version,
+            lowest_version: BATCHES_FROM,
+            client_id: shared.header.client_id.as_deref().unwrap_or_default(),
+        };
+        request.warn(&kafka.context, shared.peer, "upgrade the client, or disable its compression");
+    }
+    converted
+}
+
 /// Sets the error of a batch that was not written, and its partition's current leader.
 fn refuse(
     result: &mut PartitionResult,
@@ -304,6 +335,9 @@ fn refuse(
 ) {
     let code = match refusal.transaction() {
         Some(refusal) => transactions::codes::of(refusal, Api::Produce, version),
+        None if version < BATCHES_FROM && message_set::is_compressed(refusal) => {
+            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE
+        }
         None => code(refusal),
     };
     result.error_code = if version < topic_lookup::IDS_FROM { codes::by_name(code) } else { code };
@@ -366,7 +400,7 @@ fn code(refusal: &Refusal) -> ErrorCode {
 /// There is no batch, or more than one.
 fn check_single(records: &[u8]) -> Result<(), Refusal> {
     let length = records.get(8..12).map(|mut length| length.get_i32());
-    // Older formats have no batches: they are refused later.
+    // Older formats have no batches: they are converted or rejected later.
     let is_batch = records.get(16) == Some(&2);
     let whole = length.and_then(|length| usize::try_from(length).ok()).map_or(0, |length| length + 12);
     if records.is_empty() || (is_batch && whole >= batch::HEADER_BYTES && whole < records.len()) {

@@ -74,8 +74,7 @@ pub(super) async fn answer(
 /// Declares [`OFFERED`] and [`answer_other`]. The connection itself answers `Produce`, because those requests overlap, and logins.
 macro_rules! offered {
     ($( $api:ident $versions:expr, $handler:path; )*) => {
-        /// The supported requests and their versions. `Produce` below 3 is listed but refused: otherwise some releases of
-        /// librdkafka would not compress.
+        /// The supported requests and their versions.
         pub(super) const OFFERED: &[(Api, RangeInclusive<i16>)] =
             &[(Api::Produce, 0..=13), (Api::Fetch, 4..=18), (Api::SaslHandshake, 0..=1) $(, (Api::$api, $versions))*];
 
@@ -222,7 +221,8 @@ mod tests {
         for (api, versions) in OFFERED {
             assert!(crate::permissions::of(*api).is_some(), "{api:?} is not in the table of rights");
             let known = api.versions();
-            assert!(known.contains(versions.start()) && known.contains(versions.end()), "{api:?}");
+            // The warning about an old request names the lowest version that can be read.
+            assert!(known.start() == versions.start() && known.contains(versions.end()), "{api:?}");
         }
         let keys: BTreeSet<i16> = told(ErrorCode::NONE).api_keys.iter().map(|range| range.api_key).collect();
         assert_eq!(keys.len(), OFFERED.len(), "no API twice");
@@ -238,9 +238,7 @@ mod tests {
             .filter(|row| row.ends_with(|c: char| c.is_ascii_digit()))
             .collect();
         let told = |(api, versions): &(Api, RangeInclusive<i16>)| {
-            // Versions that are listed but refused are left out.
-            let first =
-                if *api == Api::Produce { super::super::produce::VERSION_MIN } else { *versions.start() };
+            let first = *versions.start();
             match *versions.end() {
                 last if last == first => format!("{api:?} {first}"),
                 last => format!("{api:?} {first}–{last}"),
