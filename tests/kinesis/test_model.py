@@ -87,6 +87,13 @@ def test_responses_have_their_required_fields_and_throttling_has_a_declared_type
     assert set(errors.values()) == retriable
 
 
+def test_a_name_outside_the_pattern_fails_validation(service, start):
+    caller = Caller(Account.anonymous(start(1)), service, "no spaces")
+    for name in ["PutRecord", "CreateStream" if service == "kinesis" else "DescribeDeliveryStream"]:
+        with pytest.raises(ClientError, match=r"\(ValidationException\).*no spaces"):
+            caller.call(caller.client.meta.service_model.operation_model(name))
+
+
 def test_unusable_streams_cause_only_declared_errors(service, start):
     brokers = start(1)
     brokers.must("topic", "create", "importing", "-c", "import.source=test")

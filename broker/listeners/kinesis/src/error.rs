@@ -134,8 +134,8 @@ impl From<PartitionError> for Error {
             Reason::NotAllowed | Reason::TlsRequired => Kind::AccessDenied,
             Reason::NotAuthenticated => Kind::UnrecognizedClient,
             Reason::Throttled => Kind::ProvisionedThroughputExceeded,
+            Reason::InvalidTopicName => Kind::Validation,
             Reason::InvalidArgument
-            | Reason::InvalidTopicName
             | Reason::InternalTopic
             | Reason::InvalidPartitions
             | Reason::InvalidReplicas
