@@ -163,6 +163,23 @@ fn event_trace_and_listed_headers_are_kept_and_credentials_are_not() {
 }
 
 #[test]
+fn any_media_type_with_the_json_suffix_is_json() {
+    let broker = Fixture::new().topic("t").broker();
+    for (media_type, body, expected) in [
+        ("application/geo+json", "[1,2]", 200),
+        ("Model/GLTF+JSON; charset=utf-8", "3", 200),
+        ("application/geo+json", "{", 400),
+        ("application/geo+json-seq", "4", 400),
+        ("text/plain; a=b+json", "5", 400),
+        ("text/plain,a+json", "6", 400),
+    ] {
+        let header = format!("Content-Type: {media_type}\r\n");
+        assert_eq!(call(&broker, "t", &header, Some(body)).0, expected, "{media_type}");
+    }
+    assert_eq!(stored(&broker), ["|1|", "|2|", "|3|"]);
+}
+
+#[test]
 fn a_raw_body_is_one_record_unless_a_browser_may_have_sent_it() {
     let broker = Fixture::new().topic("t").broker();
     for sign in

@@ -18,9 +18,14 @@ pub(super) enum Content {
 
 impl Content {
     pub(super) fn of(headers: &HeaderMap) -> Option<Content> {
-        match media_type(headers).to_ascii_lowercase().strip_prefix("application/")? {
-            "x-ndjson" | "jsonl" => Some(Content::JsonLines),
-            "json" | "cloudevents+json" | "cloudevents-batch+json" | "vnd.api+json" => Some(Content::Json),
+        // A browser might read a list, such as `text/plain,a+json`, as a type that needs no preflight request.
+        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "!#$&-^_.+".contains(c));
+        match media_type(headers).to_ascii_lowercase().split_once('/')? {
+            ("application", "x-ndjson" | "jsonl") => Some(Content::JsonLines),
+            ("application", "json") => Some(Content::Json),
+            (kind, subtype) if subtype.ends_with("+json") && is_name(kind) && is_name(subtype) => {
+                Some(Content::Json)
+            }
             _ => None,
         }
     }

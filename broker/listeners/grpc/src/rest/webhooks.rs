@@ -45,6 +45,7 @@ async fn serve(context: &RequestContext, head: &Parts, body: &mut Body) -> Resul
     let client = head.extensions.get::<Arc<ClientConnection>>();
     let client = client.ok_or_else(|| Status::internal("the request has no connection"))?;
     let name = &head.uri.path()[PREFIX.len()..];
+    let name = name.strip_suffix('/').unwrap_or(name);
     let Some(endpoint) = context.webhooks().find(name) else {
         return Err(Status::not_found(format!("this broker has no webhook endpoint {:?}", shown(name))));
     };
