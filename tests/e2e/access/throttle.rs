@@ -40,8 +40,10 @@ async fn a_producer_gets_its_throttle_time_and_cannot_escape_it() {
 
     // A connection that has not been told to wait is not held back, but a new one gets nothing through.
     assert_eq!(outcome(&other.ask(9, &request).await), (ErrorCode::NONE, true));
-    let reconnected = secured.kafka(0, certificate).await.ask(9, &request).await;
+    let reconnected = secured.kafka(0, certificate.clone()).await.ask(9, &request).await;
     assert_eq!(outcome(&reconnected), (ErrorCode::NOT_ENOUGH_REPLICAS, true));
+    let old = secured.kafka(0, certificate).await.ask(2, &request).await;
+    assert_eq!(outcome(&old), (ErrorCode::LEADER_NOT_AVAILABLE, true), "old producers retry only such codes");
     assert_eq!(secured.operator().fetch(TOPIC).await.high_watermark, 2);
 
     secured.alter("ann", produce_rate(0)).await;

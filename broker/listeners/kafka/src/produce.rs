@@ -335,9 +335,7 @@ fn refuse(
 ) {
     let code = match refusal.transaction() {
         Some(refusal) => transactions::codes::of(refusal, Api::Produce, version),
-        None if version < BATCHES_FROM && message_set::is_compressed(refusal) => {
-            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE
-        }
+        None if version < BATCHES_FROM => old_code(refusal),
         None => code(refusal),
     };
     result.error_code = if version < topic_lookup::IDS_FROM { codes::by_name(code) } else { code };
@@ -374,6 +372,16 @@ fn check_quota(kafka: &Kafka, acks: Option<Acks>) -> Result<(), Refusal> {
         return Err(Refusal::Throttled { limit: "the user's quota of produced bytes" });
     }
     Ok(())
+}
+
+/// The code for a message set that was not written.
+fn old_code(refusal: &Refusal) -> ErrorCode {
+    match refusal {
+        // lua-resty-kafka drops its messages after any error that is not about the partition's leader.
+        Refusal::Throttled { .. } => ErrorCode::LEADER_NOT_AVAILABLE,
+        refusal if message_set::is_compressed(refusal) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+        refusal => code(refusal),
+    }
 }
 
 /// The code for a batch that was not written.
