@@ -30,7 +30,7 @@ pub(crate) const KEY_MERGE_BYTES: usize = 1024 * 1024;
 /// The rows that may be totals, at a few hundred bytes each.
 pub(crate) const TOTALS_MAX: usize = 1_000_000;
 
-/// Beyond this many, the weakest sums, lines of notes, and texts with a word such as `Total` are not remembered.
+/// Beyond this many, the weakest sums, lines of notes, ids, and texts with a word such as `Total` are not remembered.
 pub(crate) const TOTAL_HINTS_MAX: usize = 10_000;
 
 /// How deeply subtotals can be nested.
@@ -38,3 +38,9 @@ pub(crate) const TOTAL_LEVELS_MAX: usize = 6;
 
 /// More rows after the last total are a group of their own rather than a footer.
 pub(crate) const FOOTER_ROWS: usize = 4;
+
+/// How many columns, from the left, are searched for ids. Each remembers the lines that have none.
+pub(crate) const ID_COLUMNS_MAX: usize = 8;
+
+/// The longest id; a SHA-256 hash in hexadecimal fits.
+pub(crate) const ID_BYTES_MAX: usize = 64;

@@ -3,6 +3,7 @@
 //! Each [`Track`] proposes a consistent set of totals. They are scored once the whole file is known, and the best set wins (ADR 57).
 
 mod evidence;
+mod ids;
 mod label;
 mod remarks;
 mod sum;
@@ -11,6 +12,7 @@ mod track;
 use std::collections::{BTreeMap, VecDeque};
 
 use self::evidence::{Evidence, Rank, STRONG};
+use self::ids::Ids;
 pub(super) use self::label::Label;
 use self::remarks::Remarks;
 pub(super) use self::sum::Entry;
@@ -32,6 +34,7 @@ const FILTERS: [fn(&Evidence) -> bool; 4] = [
 pub(super) struct Search {
     tracks: [Track; FILTERS.len()],
     remarks: Remarks,
+    ids: Ids,
     /// The rows with numbers or a label so far.
     rows: u64,
     /// Those that begin with a label, whether or not they are sums.
@@ -57,6 +60,7 @@ impl Search {
         Search {
             tracks: FILTERS.map(|accepts| Track::new(accepts, width)),
             remarks: Remarks::default(),
+            ids: Ids::new(width),
             rows: 0,
             labelled: Vec::new(),
             named_lines: Vec::new(),
@@ -73,6 +77,7 @@ impl Search {
 
     pub(super) fn read(&mut self, row: &Row, entry: &mut Entry) {
         self.remarks.read(row, entry);
+        self.ids.read(row, entry);
         if entry.amounts.is_empty() && entry.label < Label::Field {
             return;
         }
@@ -126,15 +131,24 @@ impl Search {
         let is_full = proposals.iter().chain([&self.labelled]).any(|rows| rows.len() == TOTALS_MAX);
         let judged = proposals.into_iter().map(|sums| self.judge(sums));
         let (_, mut ranks) = judged.max_by_key(|(score, ranks)| (*score, ranks.len())).unwrap_or_default();
-        if is_full && let Some((line, _)) = ranks.iter().rfind(|(_, rank)| **rank > Rank::Possible) {
+        // Only `--totals skip` drops a row with an id of its own.
+        let effective = |line: u64, rank: Rank| {
+            if action.is_none() && self.ids.identifies(line) { Rank::Possible } else { rank }
+        };
+        if is_full
+            && let Some((line, _)) =
+                ranks.iter().rfind(|(line, rank)| effective(**line, **rank) > Rank::Possible)
+        {
             return Err(Problem::TooManyTotals.at(*line));
         }
         ranks.extend(self.remarks.ranks());
         let lines = |wanted: fn(Rank) -> bool| {
-            ranks.iter().filter(move |(_, rank)| wanted(**rank)).map(|(line, _)| *line)
+            ranks.iter().filter(move |(line, rank)| wanted(effective(**line, **rank))).map(|(line, _)| *line)
         };
         if let (Some(line), None) = (lines(|rank| rank == Rank::Likely).next(), action) {
-            let all = lines(|rank| rank > Rank::Possible).collect::<Lines>();
+            // The error lists everything that `--totals skip` would drop, including rows with ids.
+            let all: Lines =
+                ranks.iter().filter(|(_, rank)| **rank > Rank::Possible).map(|(line, _)| *line).collect();
             return Err(Problem::Totals(all.to_string()).at(line));
         }
         let kept: Lines = lines(|rank| rank == Rank::Possible).collect();

@@ -79,6 +79,50 @@ fn a_word_that_ordinary_rows_have_is_no_label() {
     }
 }
 
+/// Lines 4 and 7 are the sums of the two rows above them.
+fn ledger(ids: &str, label: &str) -> String {
+    let rows = "Night,204,88.43,107.00|Dinner,204,41.17,49.82|{},,129.60,156.82|\
+        Night,311,97.52,118.00|Parking,311,15.29,18.50|{},,112.81,136.50";
+    let mut text = String::from("Line,Kind,Room,Net,Gross\n");
+    for (id, row) in ids.split(',').zip(rows.split('|')) {
+        text += &format!("{id},{}\n", row.replace("{}", label));
+    }
+    text
+}
+
+#[test]
+fn a_sum_with_its_own_id_is_kept_and_named_unless_the_user_skips_it() {
+    for ids in ["L1,L2,L3,L4,L5,L6", "1001,1002,1003,1004,1005,1006", "tx_9f,tx_2c,tx_7a,tx_1d,tx_4b,tx_3e"] {
+        let text = ledger(ids, "Paid by card");
+        let output = csv(&text, "").expect(ids);
+        assert_eq!(output.records.len(), 6, "{ids}");
+        assert!(output.warnings.starts_with("kept lines 4, 7:"), "{ids}: {}", output.warnings);
+        assert_eq!(csv(&text, "--totals skip").expect(ids).skipped_rows, 2, "{ids}");
+    }
+}
+
+#[test]
+fn a_product_named_like_a_total_does_not_stop_a_load_if_it_has_an_id() {
+    let rows = "Day,Customer,Product,Units,Amount|{},c0,Wax,1,17.50|{},c1,Total Care,1,17.50|{},c2,Interior,1,17.50|\
+        {},c3,Interior,2,35.00|{},c4,Total Care,2,35.00|{},c5,Wax,2,35.00";
+    assert_eq!(csv(table(&rows.replace("{}", "2026-05-11")), "").unwrap().records.len(), 6);
+}
+
+#[test]
+fn a_total_is_skipped_if_it_has_a_plain_label_or_only_seems_to_have_an_id() {
+    for (ids, label) in [
+        ("L1,L2,L3,L4,L5,L6", "Total"),
+        ("1,2,3,4,5,6", "Stay"),
+        ("2,3,4,5,6,7", "Stay"),
+        ("S7,S7,S7,S8,S8,S8", "Stay"),
+        ("L1,L2,,L3,L4,", "Stay"),
+        ("L1,L2,S7_total,L3,L4,S8_total", "Stay"),
+        ("110,120,230,130,140,270", "Stay"),
+    ] {
+        assert_eq!(csv(ledger(ids, label), "").expect(ids).skipped_rows, 2, "{ids}");
+    }
+}
+
 /// A day's orders. With round prices, many rows are the sum of their neighbours.
 fn exports() -> impl Strategy<Value = String> {
     let item = select(&["Rice", "Tea", "Soup", "Cake", "Dim Sum", "Total Care", "Blue overall"][..]);

@@ -211,6 +211,23 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    fn a_total_that_is_kept_for_its_id_is_named(report in reports()) {
+        let delimiter = if report.is_german { ';' } else { ',' };
+        let mut text = String::new();
+        for (number, line) in report.write().0.lines().enumerate() {
+            text += &format!("R{number}{delimiter}{line}\n");
+        }
+        let totals = named(&csv(&text, "--totals skip").unwrap().warnings, "skipped line");
+        match csv(&text, "") {
+            Ok(output) => {
+                let mentioned = &named(&output.warnings, "skipped line") | &named(&output.warnings, "kept line");
+                prop_assert!(totals.is_subset(&mentioned), "{text}{}", output.warnings);
+            }
+            Err(error) => prop_assert!(["Total", "Sous-total:", "ИТОГО", "{} 小計"].contains(&report.label), "{text}{error}"),
+        }
+    }
+
+    #[test]
     fn every_total_of_a_report_is_skipped_or_named(report in reports()) {
         let (text, totals) = report.write();
         let output = csv(&text, "").or_else(|error| {

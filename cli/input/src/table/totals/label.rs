@@ -78,7 +78,7 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Whether the text begins or ends with a word for a total.
-fn has_word(text: &str) -> bool {
+pub(super) fn has_word(text: &str) -> bool {
     // This is a shortcut for numbers and dates.
     if matches!(text.as_bytes(), [_] | [b'0'..=b'9' | b'-', .., b'0'..=b'9']) {
         return false;
