@@ -21,11 +21,11 @@ mirror_from() { scenario mirror "$1"; }
 with_librdkafka() {
     python3 -m venv "$scratch/venv"
     "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check confluent-kafka==2.16.2
-    PATH=$scratch/venv/bin:$PATH scenario "$@"
+    PATH=$scratch/venv/bin:$PATH "$@"
 }
 
 all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry
-    migration migration-kafka2 migration-acls migration-rules)
+    migration migration-kafka2 migration-acls migration-rules stream-analytics)
 if [ $# -eq 0 ]; then set -- "${all[@]}"; fi
 for name in "$@"; do
     [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown scenario \"$name\"; choose from: ${all[*]}" >&2; exit 2; }
@@ -33,15 +33,16 @@ done
 
 for name in "$@"; do
     echo "--- $name"
-    if [[ $name == migration* ]]; then fetch kafka "$here/pom.xml"; else fetch "${name%%-*}"; fi
+    if [[ $name == migration* ]]; then fetch kafka "$here/pom.xml"; elif [ "$name" != stream-analytics ]; then fetch "${name%%-*}"; fi
     case $name in
     connect*) fetch debezium; scenario "${name//-/_}" ;;
     flink5-pooling) scenario flink flink5 POOLING ;;
     flink*) scenario flink "$name" INCREMENTING ;;
-    migration) with_librdkafka migration kafka ;;
-    migration-kafka2) fetch kafka2; with_librdkafka migration kafka2 ;;
-    migration-acls) with_librdkafka acls subjects ;;
-    migration-rules) with_librdkafka acls rules ;;
+    migration) with_librdkafka scenario migration kafka ;;
+    migration-kafka2) fetch kafka2; with_librdkafka scenario migration kafka2 ;;
+    migration-acls) with_librdkafka scenario acls subjects ;;
+    migration-rules) with_librdkafka scenario acls rules ;;
+    stream-analytics) with_librdkafka python3 -m tests.engines.stream_analytics "$scratch/$name" ;;
     mirror) fetch_kafka; with_both 3 mirror_from ;;
     *) scenario "${name//-/_}" ;;
     esac
