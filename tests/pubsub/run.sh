@@ -29,7 +29,10 @@ for client in "$@"; do
         export CLASSPATH="$scratch/classes:$kept/pubsub/*"
         javac -proc:none -d "$scratch/classes" "$here/Driver.java"
         ;;
-    node) npm install --silent --no-audit --no-fund --prefix "$scratch" @google-cloud/pubsub@5.3.1 google-auth-library@10.9.1 ;;
+    node)
+        npm install --silent --no-audit --no-fund --prefix "$scratch" @google-cloud/pubsub@5.3.1 google-auth-library@10.9.1
+        tests+=("$here/test_crashes.py")
+        ;;
     *) echo "unknown client '$client': use python, go, java or node" >&2; exit 2 ;;
     esac
 done

@@ -41,6 +41,10 @@ impl Leasable {
         !self.untried.is_empty()
     }
 
+    pub(crate) fn has_retry(&self, offset: i64) -> bool {
+        self.retries.contains(&offset)
+    }
+
     pub(crate) fn oldest_first(&self) -> impl Iterator<Item = &i64> {
         self.untried.union(&self.retries)
     }

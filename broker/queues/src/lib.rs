@@ -3,6 +3,7 @@
 //! * `messages.rs`: requests and responses; `settings.rs`, `filter.rs`: what users configure;
 //! * `queue.rs`: one queue; `window.rs`: the open records of one partition; `ledger.rs`: leases and deadlines;
 //! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave; `sharing.rs`: the space for them;
+//! * `isolation.rs`: which leases the leader holds back after a client's crash;
 //! * `status.rs`, `progress.rs`, `backlog.rs`, `selection.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
@@ -11,6 +12,7 @@ mod admit;
 mod backlog;
 mod backoff;
 mod filter;
+mod isolation;
 mod leasable;
 mod lease;
 mod ledger;
@@ -33,6 +35,7 @@ use caudal_proto::name::GroupName;
 
 pub use self::backlog::Backlog;
 pub use self::filter::Filter;
+pub use self::isolation::{Isolation, Suspects};
 pub use self::lease::Supply;
 use self::limits::{
     ALTERED_BYTES_MAX, FIXED_BYTES_MAX, IDLE_MS, LOST_SPANS_SHARED, QUEUES_MAX, SMALL_GROWTH_BYTES,

@@ -83,11 +83,18 @@ pub const HOLD_MS_MAX: u32 = 12 * 3_600_000;
 /// The queue clock advances in steps of this size. Each deadline is one step later, so that none is early.
 pub const CLOCK_STEP_MS: u64 = 100;
 
+/// The longest fixed delay of a forwarding queue. A longer one probably has the wrong unit.
+pub const FORWARD_DELAY_MS_MAX: i64 = 366 * 24 * 3_600_000;
+
 /// The highest limit of delivery attempts, as in Pub/Sub.
 pub const ATTEMPTS_MAX: u32 = 100;
 
 /// A filter, as in Pub/Sub. It also bounds the depth of the parser's recursion.
 pub const FILTER_BYTES_MAX: usize = 256;
+
+/// While a last attempt is isolated, a lease keeps further ones from its client for this long. A job that hangs must not stop
+/// the client.
+pub const ISOLATION_MS: u64 = 30_000;
 
 /// The name of a receiver.
 pub const RECEIVER_BYTES_MAX: usize = 128;

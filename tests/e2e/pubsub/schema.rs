@@ -34,15 +34,13 @@ const PUBLISHED: &[(&str, Probe)] = probes! {
 };
 
 /// The published fields that the broker leaves out.
-const OMITTED: [(&str, i32); 6] = [
+const OMITTED: [(&str, i32); 5] = [
     // Output only.
     ("Topic", 7),
     ("Topic", 9),
     ("Subscription", 23),
     // pubsub_wrapper is the default.
     ("PushConfig", 4),
-    // client_id: leases do not depend on a stream.
-    ("StreamingPullRequest", 6),
     // A temporary failure ends the stream instead.
     ("AcknowledgeConfirmation", 4),
 ];

@@ -27,7 +27,9 @@ async fn a_poison_record_and_a_malformed_batch_become_dead_letters_without_their
     let crashing = v1::ReceiveRequest { lease_ms: 1000, ..request("q", 9) };
     assert_eq!(values(&setup.receive_with(crashing.clone()).await), ["poison", "good"]);
     assert_eq!(values(&setup.receive_with(crashing).await), ["poison"]);
-    assert_eq!(values(&setup.receive("q", 9).await), ["good"]);
+    let good = setup.receive("q", 9).await;
+    assert_eq!(values(&good), ["good"]);
+    assert_eq!(setup.settle("q", &good, 1..=1, Outcome::Accept).await, []);
     let letter = setup.receive("letters", 9).await;
     assert_eq!(values(&letter), ["poison"]);
     assert_eq!(

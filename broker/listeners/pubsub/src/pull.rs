@@ -1,5 +1,6 @@
 //! Leases records and turns them into the messages of one response, for Pull and StreamingPull.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
@@ -23,7 +24,7 @@ pub(crate) async fn pull(
     pull: wire::PullRequest,
     patience: Duration,
 ) -> Result<wire::PullResponse, Status> {
-    let mut request = new_receiver(context, &pull.subscription)?;
+    let mut request = new_receiver(context, &pull.subscription, "")?;
     request.max_records = match u32::try_from(pull.max_messages) {
         Ok(count @ 1..) => count,
         _ => return Err(invalid("max_messages", "it must be at least 1")),
@@ -52,13 +53,23 @@ pub(crate) async fn pull(
 }
 
 /// A request with a receiver name of its own, so that flow control applies to each stream separately.
+///
+/// Up to its last hyphen, the name identifies the client, at which the coordinator isolates last attempts. Node's library sends
+/// no `client_id`, so all its streams from one address count as one client.
 pub(crate) fn new_receiver(
     context: &RequestContext,
     subscription: &str,
+    client_id: &str,
 ) -> Result<v1::ReceiveRequest, Status> {
+    let mut client = context.address().to_string();
+    if !client_id.is_empty() {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(client_id.as_bytes());
+        client += &format!("-{:08x}", hasher.finish() >> 32);
+    }
     Ok(v1::ReceiveRequest {
         queue: Kind::Subscription.parse("subscription", subscription)?.local,
-        receiver: format!("pubsub-{}-{:016x}", context.address(), uuid::Uuid::new_v4().as_u64_pair().1),
+        receiver: format!("pubsub-{client}-{:016x}", uuid::Uuid::new_v4().as_u64_pair().1),
         max_bytes: LEASE_BYTES,
         format: v1::FetchFormat::Records.into(),
         ..Default::default()

@@ -66,7 +66,7 @@ pub(crate) async fn open(
         // Zero or less means no limit.
         max_outstanding_records: first.max_outstanding_messages.try_into().unwrap_or(0),
         max_outstanding_bytes: first.max_outstanding_bytes.try_into().unwrap_or(0),
-        ..pull::new_receiver(&context, &first.subscription)?
+        ..pull::new_receiver(&context, &first.subscription, &first.client_id)?
     };
     let properties = subscription::properties(&context.queue(&poll.queue).await.map_err(failed)?);
     let (responses, ready) = mpsc::channel(1);

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::usage::Usage;
 use caudal_broker_queues::limits::CLOCK_STEP_MS;
-use caudal_broker_queues::{Action, Command, Demand, Exchange, Lease, Request, Response, Supply};
+use caudal_broker_queues::{
+    Action, Command, Demand, Exchange, Isolation, Lease, Request, Response, Supply, Suspects,
+};
 use caudal_broker_state::{Catalog, FAIR_QUEUES_LEVEL, GroupCommand, GroupReply, GroupRequest};
 
 use super::Coordinator;
@@ -25,6 +27,7 @@ pub(super) struct QueueWork {
     proposed: BTreeMap<Ticket, (String, Option<Receiver>)>,
     /// The queues whose clock is being advanced, each with the tick at which that is tried again.
     advancing: BTreeMap<String, u64>,
+    suspects: Suspects,
 }
 
 /// The requests that wait for a change of one queue.
@@ -176,11 +179,23 @@ impl Coordinator {
     fn propose_to_queue(
         &mut self,
         ticket: Ticket,
-        request: Request,
+        mut request: Request,
         receiver: Option<Receiver>,
         catalog: &Catalog,
         tick: u64,
     ) {
+        // A lease that accompanies settlements cannot wait until its client is idle, so it takes nothing. It stays in the
+        // request, because a repeated request must get the records of its first attempt.
+        if receiver.is_none()
+            && let Some(Action::Exchange(Exchange { receiver: name, lease: Some(lease), .. })) =
+                &mut request.action
+            && let Some(mut isolation) = self.isolation(&request.queue, tick)
+        {
+            isolation.add_proposed(name);
+            if !isolation.admit(name, lease) {
+                lease.records = 0;
+            }
+        }
         self.queues.proposed.insert(ticket, (request.queue.clone(), receiver));
         let command = self.queue_command(request, catalog, tick);
         match self.need_level(command.level(), catalog) {
@@ -199,13 +214,25 @@ impl Coordinator {
         found.is_some()
     }
 
+    fn isolation(&mut self, queue: &str, tick: u64) -> Option<Isolation> {
+        let clock_ms = self.queues.clock_ms(tick);
+        let mut isolation = self.queues.suspects.isolation(self.groups.queues(), queue, clock_ms)?;
+        let proposed = self.queues.proposed.values().filter(|(name, _)| name == queue);
+        for receiver in proposed.flat_map(|(_, receiver)| receiver) {
+            isolation.add_proposed(&receiver.name);
+        }
+        Some(isolation)
+    }
+
     /// Proposes leases for those who have waited longest, and divides the supply among them.
     fn dispatch(&mut self, queue: &str, supply: Supply, catalog: &Catalog, tick: u64) {
+        let mut isolation = self.isolation(queue, tick);
         let Some(waiting) = self.queues.waiting.get_mut(queue) else { return };
         let mut left = supply.records.saturating_sub(waiting.claimed);
         let can_take = |(_, receiver): &(usize, &Receiver)| {
             supply.partitions.iter().any(|partition| receiver.lease.includes(partition))
                 && self.groups.queues().may_hold_more(queue, &receiver.name, &receiver.lease)
+                && isolation.as_mut().is_none_or(|it| it.admit(&receiver.name, &receiver.lease))
         };
         let takers =
             waiting.receivers.iter().enumerate().filter(can_take).take(left.min(supply.leases) as usize);
@@ -274,6 +301,7 @@ impl Coordinator {
         });
         feeders.iter().for_each(|queue| self.wake_feeder(queue, catalog, tick));
         let (queues, clock_ms) = (self.groups.queues(), self.queues.clock_ms(tick));
+        self.queues.suspects.note_expiries(queues, clock_ms);
         // A successor continues from the applied clock, so that must not fall far behind while anything has a deadline.
         let mut is_behind = queues.clock_ms() + QUEUE_CLOCK_MS <= clock_ms;
         self.queues.advancing.retain(|_, again| *again > tick);

@@ -5,6 +5,7 @@ mod arbitrary;
 mod backlog;
 mod budgets;
 mod fairness;
+mod isolation;
 mod leases;
 mod lifecycle;
 mod order;
