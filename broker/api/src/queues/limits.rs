@@ -25,6 +25,18 @@ pub(super) const UNREADABLE_MS: u32 = 200;
 /// Bytes of one read from one partition.
 pub(super) const CHUNK_BYTES: usize = 1024 * 1024;
 
+/// One read covers two leased records if at most about this many bytes lie between them. That costs less than a second read.
+pub(super) const READ_GAP_BYTES: u64 = 64 * 1024;
+
+/// A skipped record is looked for among this many offsets, because the last ones may be transaction markers.
+pub(super) const EXAMPLE_OFFSETS: i64 = 8;
+
+/// Bytes of that read.
+pub(super) const EXAMPLE_BYTES: usize = 64 * 1024;
+
+/// Header names of that record which a finding lists.
+pub(super) const EXAMPLE_HEADERS_MAX: usize = 30;
+
 /// Bytes of one read from all partitions.
 pub(super) const READ_BYTES: usize = 4 * CHUNK_BYTES;
 
@@ -99,3 +111,30 @@ pub(super) const WARNINGS_MAX: usize = 1_000;
 
 /// Queues that one scan looks up because release 0.3.0 may have redriven records for them. Further records are delivered.
 pub(super) const REDRIVE_LOOKUPS_MAX: usize = 16;
+
+/// How often a broker looks for forwarders to start, and a blocked forwarder checks whether it can continue.
+pub(super) const FORWARD_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The holds of rungs end at multiples of this many ms. A record can be that much later.
+pub(super) const FORWARD_TICK_MS: u64 = 100;
+
+/// How long a forwarder waits for records, and for a write; half of its default lease.
+pub(super) const FORWARD_WAIT: Duration = Duration::from_secs(5);
+
+/// A forwarder holds as many records and bytes as this many full leases, which bounds its memory and the repeats after a crash.
+pub(super) const FORWARD_LEASES_MAX: u32 = 4;
+
+/// Concurrent writes of one forwarder; more than a stalled partition gathers in [`FORWARD_WAIT`].
+pub(super) const FORWARD_WRITES_MAX: usize = 512;
+
+/// From this many ms, lateness is a problem. A failover and the expiry of its leases take less.
+pub(super) const FORWARD_LATE_MS: i64 = 30_000;
+
+/// How long a forwarder's error is reported, in ms; longer than a write and its backoff.
+pub(super) const FORWARD_ERROR_MS: u64 = 20_000;
+
+/// Rungs keep their finished records for at least this many ms, for backups and standbys that are behind.
+pub(super) const TRIM_INTERVAL_MS: i64 = 6 * 3_600_000;
+
+/// How often a forwarder checks whether that interval is over.
+pub(super) const TRIM_CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::chunks::{Chunk, Read};
-use super::limits::{READING_MS_MAX, UNREADABLE_MS};
+use super::limits::{READ_GAP_BYTES, READING_MS_MAX, UNREADABLE_MS};
 use crate::RequestContext;
 use crate::limits::INFLATE_BYTES_MAX;
 use crate::records::convert;
@@ -57,12 +57,22 @@ impl Reading {
         all.flatten().map(convert::fetched_record)
     }
 
+    /// Covers the next unread records, up to the first large gap between them.
     fn next_read(&self) -> Option<Read> {
         let from = self.unread.front().filter(|_| self.error.is_none())?.span.first;
-        // Other records lie between the leased ones, and each may be a batch of its own.
-        let (last, count) = (self.unread.back()?, |it: &Leased| it.span.last.abs_diff(it.span.first) + 1);
-        let each = last.bytes / count(last) + HEADER_BYTES as u64;
-        let bytes = each.saturating_mul(last.span.last.abs_diff(from) + 1);
+        let mut next = from;
+        let mut bytes = 0_u64;
+        for leased in &self.unread {
+            let count = leased.span.last.abs_diff(leased.span.first) + 1;
+            // Other records lie between the leased ones. They are assumed to be as large, and each may be a batch of its own.
+            let each = leased.bytes / count + HEADER_BYTES as u64;
+            let gap = each.saturating_mul(leased.span.first.abs_diff(next));
+            if gap > READ_GAP_BYTES {
+                break;
+            }
+            bytes += gap + each * count;
+            next = leased.span.last + 1;
+        }
         Some(Read { partition: self.partition, from, bytes: usize::try_from(bytes).unwrap_or(usize::MAX) })
     }
 
