@@ -8,6 +8,7 @@ mod cluster;
 mod credentials;
 mod export;
 mod format_level;
+mod forwarding;
 mod group_state;
 mod group_wire;
 mod groups;
@@ -49,12 +50,12 @@ pub use move_rate::NodeMoveRate;
 pub use nodes::{Demotion, NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};
 pub use queue_state::{
-    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueueOwner,
-    QueuePartition, QueuePosition, QueueTopic, QueueTotals,
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding, QueueHolder, QueueList, QueueOffset,
+    QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals,
 };
 pub use queues::{QueueAlteration, QueueBuilder};
 pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
-pub use redrive::{DeadLetter, Redriven};
+pub use redrive::{DeadLetter, Discarded, Redriven};
 pub use remote::{
     RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
     RemoteVerification,

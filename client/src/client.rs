@@ -23,6 +23,7 @@ use crate::clock;
 use crate::config::{BROKERS_DEFAULT, ClientConfig, METADATA_PATIENCE};
 use crate::connection::Connection;
 use crate::consumer::ConsumerBuilder;
+use crate::delay::ForwardedTopics;
 use crate::error::{Error, ErrorKind};
 use crate::lookup::RESOLVER;
 use crate::producer::ProducerBuilder;
@@ -45,6 +46,7 @@ struct Inner {
     security: Option<Arc<Security>>,
     known: Mutex<KnownCluster>,
     unreached: Unreached,
+    forwarded: ForwardedTopics,
     background: Mutex<Option<Background>>,
 }
 
@@ -150,6 +152,10 @@ impl Client {
     /// Like [`Client::builder`], with the brokers, the CA and the credentials of a profile.
     pub fn from_profile(profile: Profile) -> ClientBuilder {
         Client::builder(profile.brokers().unwrap_or(BROKERS_DEFAULT)).profile(profile)
+    }
+
+    pub(crate) fn forwarded_topics(&self) -> &ForwardedTopics {
+        &self.0.forwarded
     }
 
     /// Builds a producer: set what differs from the defaults, then call `build`.

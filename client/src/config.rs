@@ -31,6 +31,9 @@ pub const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const PRODUCER_BUFFER_BYTES: usize = 64 * 1024 * 1024;
 /// After this many bytes `send_all` gives up the producer's lock, so that other senders and the task get it.
 pub(crate) const BYTES_PER_LOCK: usize = 16 * 1024;
+
+/// How long a producer relies on having seen that a queue forwards a topic.
+pub(crate) const FORWARDED_RECHECK: Duration = Duration::from_secs(10);
 /// How many batches of one partition may be unanswered: as many as a broker remembers for a producer.
 pub const IN_FLIGHT_MAX: usize = 5;
 /// How many batches wait in the queue of a produce stream until the transport takes them. The broker's window limits the bytes;

@@ -38,6 +38,7 @@ pub mod config;
 mod connection;
 mod consumer;
 mod cursor;
+mod delay;
 mod delivery;
 mod error;
 mod group;
@@ -82,10 +83,11 @@ pub use admin::{
     ReplicationProgress,
 };
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};
+pub use admin::{Discarded, ExportedBatches, FormatLevel, PartitionStorage, TopicExport};
 pub use admin::{
-    Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
-    QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
+    Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueForwarding,
+    QueueHolder, QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals,
+    Redriven,
 };
 pub use admin::{
     RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,

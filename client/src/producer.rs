@@ -14,13 +14,15 @@ mod task;
 
 use std::fmt;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use caudal_proto::batch::Codec;
 
 use crate::client::Client;
 use crate::config::{Acks, ProducerConfig};
+use crate::delay::DueTime;
 use crate::delivery::{Deliveries, Delivery, SendAllError};
 use crate::error::{Error, ErrorKind};
 use crate::record::NewRecord;
@@ -97,7 +99,8 @@ impl ProducerBuilder {
     /// [`ErrorKind::Invalid`] for a value outside its range.
     pub async fn build(self) -> Result<Producer, Error> {
         self.config.check()?;
-        Ok(Producer { shared: Shared::start(self.client, self.config) })
+        let client = Arc::new(AssertUnwindSafe(self.client.clone()));
+        Ok(Producer { client, shared: Shared::start(self.client, self.config) })
     }
 }
 
@@ -108,6 +111,8 @@ impl ProducerBuilder {
 #[derive(Clone)]
 pub struct Producer {
     shared: Arc<Entry>,
+    /// The wrapper preserves the auto traits of `Producer`, which are part of its interface.
+    client: Arc<AssertUnwindSafe<Client>>,
 }
 
 impl fmt::Debug for Producer {
@@ -168,6 +173,30 @@ impl Producer {
             }
             Err(TrySendError::Full | TrySendError::TopicNotReady) => self.shared.send_slowly(&record).await,
         }
+    }
+
+    /// Like [`Producer::send`], for a record that is delivered later. Its topic must be an input of a queue that was created with
+    /// [`QueueBuilder::forward_to`](crate::QueueBuilder::forward_to). The record appears in that queue's target at `time`, or
+    /// immediately if that has passed. The [`Delivery`] confirms that the record is stored, and does not wait until then.
+    ///
+    /// ```no_run
+    /// # use std::time::{Duration, SystemTime};
+    /// # async fn run(client: caudal_client::Client) -> Result<(), caudal_client::Error> {
+    /// client.admin().new_queue("timer").topic("later").forward_to("reminders").create().await?;
+    /// let producer = client.producer().build().await?;
+    /// let record = caudal_client::NewRecord::to("later").value("booking-17");
+    /// producer.deliver_at(record, SystemTime::now() + Duration::from_secs(3600)).await?.await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `Invalid` if the time is not between the years 2001 and 2286, or if no queue forwards the topic, which is checked again
+    /// every 10 seconds; otherwise as [`Producer::send`].
+    pub async fn deliver_at(&self, record: NewRecord<'_>, time: SystemTime) -> Result<Delivery, Error> {
+        let due = DueTime::checked(&self.client, record.topic, time).await?;
+        let headers = due.headers(&record);
+        self.send(record.headers(&headers)).await
     }
 
     /// Accepts records in their order, as [`Producer::send`] does for each. This is the fastest way for small records: many

@@ -10,7 +10,7 @@ mod stable_offsets;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::{self as wire, Reason};
@@ -21,6 +21,7 @@ pub(crate) use self::requests::{Attempts, is_transient};
 use crate::client::Client;
 use crate::config::TRANSACTION_TIMEOUT;
 use crate::consumer::Consumer;
+use crate::delay::DueTime;
 use crate::error::{Error, ErrorKind};
 use crate::group::NewOffset;
 use crate::record::NewRecord;
@@ -172,6 +173,21 @@ impl TransactionalProducer {
         };
         let sent = sent.await;
         self.settle(sent)
+    }
+
+    /// Adds a record that is delivered at this time if the transaction commits; see
+    /// [`Producer::deliver_at`](crate::Producer::deliver_at).
+    ///
+    /// # Errors
+    /// Those of that method and of [`TransactionalProducer::send`]. The transaction must then be aborted.
+    pub async fn deliver_at(&mut self, record: NewRecord<'_>, time: SystemTime) -> Result<(), Error> {
+        self.check_open()?;
+        self.state = State::Failed(cancelled());
+        let due = DueTime::checked(&self.client, record.topic, time).await;
+        self.settle(due.as_ref().map(|_| ()).map_err(Error::clone))?;
+        let due = due?;
+        let headers = due.headers(&record);
+        self.send(record.headers(&headers)).await
     }
 
     /// Sends the records that were added, and waits until they are synced on a majority. [`TransactionalProducer::commit`]

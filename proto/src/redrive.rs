@@ -3,6 +3,8 @@
 //! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires. Headers mark a
 //! redriven record. Applications copy headers to other records, so the mark counts only together with a digest of the record
 //! and its place.
+//!
+//! Discarding a letter changes the progress in the same way, and produces nothing.
 
 mod cluster;
 mod letter;
@@ -16,7 +18,7 @@ use aws_lc_rs::digest::{Context, SHA256};
 pub use self::cluster::{Cluster, Fetched, Problem};
 pub use self::letter::{LETTER_PREFIX, Retry, is_bookkeeping, is_letter_of, letter_header};
 pub use self::progress::{PROGRESS_ANNOTATION, Progress};
-pub use self::run::{Counts, Letters, Plan, run};
+pub use self::run::{Counts, Letters, Plan, discard, run};
 
 /// Names the only queue that delivers the record.
 pub const QUEUE_HEADER: &str = "__redrive.queue";

@@ -63,7 +63,7 @@ def test_narrow_pages_do_not_scroll_sideways(admin_tab, site, topic):
     site.produce(topic, ["x" * 3000])
     tab = admin_tab(viewport={"width": 375, "height": 700})
     of_topic = [f"topics/{topic}{page}" for page in ("", "/partitions", "/settings", "/produce", "/record?partition=0&offset=0")]
-    for path in ["", "topics", "groups", "queues", "schemas", "transactions", "users", "audit", "create-topic", *of_topic]:
+    for path in ["", "topics", "groups", "queues", "webhooks", "schemas", "transactions", "users", "audit", "create-topic", *of_topic]:
         tab.open(path)
         assert tab.page.evaluate("document.documentElement.scrollWidth") <= 375, path
 

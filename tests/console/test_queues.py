@@ -1,5 +1,6 @@
 """Queues."""
 
+import json
 import shlex
 from urllib.parse import quote
 
@@ -21,7 +22,7 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     site.produce(topic, range(7))
 
     tab.open("queues?q=JOBS&sort=lag")
-    expect(tab.rows("Queues").get_by_role("cell", name="7", exact=True)).to_be_visible()
+    expect(tab.rows("Queues").locator(".number")).to_have_text(["7", "0", "0", "7"])
     tab.open("queues?q=absent")
     tab.shows("No queue matches the filter")
     tab.open(f"topics/{failed}/queues")
@@ -30,6 +31,8 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     tab.follow(queue)
     expect(tab.page.get_by_role("heading", level=1)).to_have_text(queue)
     expect(figure(tab, "Lag")).to_have_text("7")
+    expect(tab.main.locator(".figures dt")).to_have_text(["Waiting", "Running", "Failed"])
+    expect(figure(tab, "Waiting")).to_have_text("7for a worker")
     expect(figure(tab, "Accepted")).to_have_text("3")
     expect(figure(tab, "Owner")).not_to_be_empty()
     expect(tab.main.get_by_role("status").first).to_contain_text("receiver")
@@ -113,26 +116,25 @@ def test_failures_are_retried_singly_and_together(tab, site, topic):
     tab.follow("Dead letters")
     tab.reload_until("0@3")
     letters = tab.rows("Dead letters")
-    jobs = letters.locator("td:nth-child(4)").all_inner_texts()
+    jobs = letters.locator("summary").all_inner_texts()
     assert sorted(jobs) == ["first", "fourth", "second", "third"]
-    expect(letters.locator("td:nth-child(5)")).to_have_text(["2"] * 4)
-    expect(letters.locator("td:nth-child(6)")).to_contain_text([f"<b>no stock for {job}" for job in jobs])
+    expect(letters.locator("td:nth-child(3) .hint")).to_have_text(["2 attempts"] * 4)
+    expect(letters.locator("td:nth-child(3)")).to_contain_text([f"<b>no stock for {job}" for job in jobs])
 
     with tab.page.expect_navigation():
         tab.page.get_by_role("button", name="Retry 0@2").dblclick()
     tab.shows("Retried 1 dead letter")
-    assert shlex.split(tab.equivalent_command())[1:] == ["queue", "redrive", queue, "--letter", "0@2"]
+    expect(letters).to_have_count(3)
+    assert "/queue/dead-letters?" in tab.page.url
     assert work() == [jobs[2]]
 
-    tab.follow("Back to dead letters")
-    expect(letters).to_have_count(3)
     tab.follow("0@1")
     expect(tab.page.get_by_role("link", name="Send again")).to_have_count(0)
     tab.follow("Retry")
+    assert shlex.split(tab.equivalent_command())[1:] == ["queue", "redrive", queue, "--letter", "0@1"]
     tab.press("Retry")
     assert work() == [jobs[1]]
 
-    tab.follow("Back to dead letters")
     tab.follow("Retry all")
     tab.shows("This retries 2 dead letters")
     tab.press("Retry")
@@ -140,3 +142,53 @@ def test_failures_are_retried_singly_and_together(tab, site, topic):
     tab.shows("No dead letters wait")
     site.must("queue", "redrive", queue)
     assert work() == [jobs[0], jobs[3]]
+
+
+def test_failed_jobs_are_found_and_discarded(tab, site, topic):
+    queue, failed = f"discarded {AWKWARD}", f"{topic}-dead"
+    site.must("topic", "create", failed)
+    site.must("queue", "create", queue, "--topic", topic, "--dead-letter-topic", failed)
+    event = json.dumps({"id": "x" * 300, "customer": "Ana"})
+    site.produce(topic, [event] * 3, "-H", "webhook_type=<i>issues", "-H", "webhook_action=opened")
+    site.caudal("consume", "--queue", queue, "-n", "3", "--exec", "exit 65")
+
+    tab.open()
+    tab.reload_until("3 in discarded")
+    tab.follow(queue)
+    tab.follow("Dead letters")
+    tab.reload_until("0@2")
+    letters = tab.rows("Dead letters")
+    expect(letters.get_by_title("Event type")).to_have_text(["<i>issues · opened"] * 3)
+    value = letters.first.locator("summary")
+    expect(value).to_contain_text(event[:240])
+    assert value.evaluate("value => value.scrollWidth <= value.clientWidth")
+    value.click()
+    expect(letters.first.get_by_text("Ana")).to_be_visible()
+    tab.page.set_viewport_size({"width": 375, "height": 700})
+    assert tab.page.evaluate("document.documentElement.scrollWidth") <= 375
+
+    tab.follow("Discard 0@1")
+    tab.press("Discard")
+    expect(letters).to_have_count(2)
+    tab.follow(queue)
+    expect(figure(tab, "Failed")).to_have_text("2to retry or discard")
+    tab.follow("2")
+    tab.follow("Discard all")
+    assert shlex.split(tab.equivalent_command())[1:] == ["queue", "discard", queue, "--all"]
+    tab.confirm(queue, "Discard")
+    tab.follow("Back to dead letters")
+    tab.shows("No dead letters wait")
+    assert len(site.values(topic)) == 3
+
+
+def test_scheduled_jobs_wait_without_lag(tab, site, topic):
+    site.must("topic", "create", "due")
+    site.must("queue", "create", "timer", "--topic", topic, "--forward-to", "due")
+    site.produce(topic, range(5), "--deliver-at", "+3d")
+    tab.open("queue?id=timer")
+    expect(figure(tab, "Lag")).to_have_text("0")
+    expect(figure(tab, "Waiting")).to_have_text("5until they are due in due")
+    expect(tab.main.locator(".figures dt")).to_have_text(["Waiting", "Late by", "Failed"])
+    expect(tab.rows("Partitions")).to_have_count(1)
+    tab.open("queues?q=timer")
+    expect(tab.rows("Queues").locator(".number").first).to_have_text("5")

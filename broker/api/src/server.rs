@@ -39,7 +39,7 @@ use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
-use crate::queues::dead_letters;
+use crate::queues::{dead_letters, forward};
 use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
 use crate::remote::headers::ForwardHeaders;
@@ -174,6 +174,7 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
         tasks.spawn(remote_export::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));
         tasks.spawn(dead_letters::run(context.as_broker()));
+        tasks.spawn(forward::run(context.as_broker()));
         tasks.spawn(sampler::run(context.as_broker()));
     }
     tasks

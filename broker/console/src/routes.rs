@@ -55,6 +55,7 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Page "/queues" => pages::queues::page,
     Page "/queue" => pages::queue::page,
     Page "/queue/dead-letters" => pages::dead_letters::page,
+    Page "/webhooks" => pages::webhooks::page,
     Page "/schemas" => pages::schemas::list,
     Page "/schema" => pages::schemas::single,
     Page "/transactions" => pages::transactions::list,
@@ -73,7 +74,8 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Change "/group/seek" => changes::seek::handle,
     Change "/group/delete" => changes::delete::group,
     Change "/queue/seek" => changes::queue::seek,
-    Change "/queue/redrive" => changes::redrive::handle,
+    Change "/queue/redrive" => changes::redrive::retry,
+    Change "/queue/discard" => changes::redrive::discard,
     Change "/queue/delete" => changes::queue::delete,
     Change "/transaction/abort" => changes::delete::transaction,
 };

@@ -158,6 +158,11 @@ families! {
     QUEUES Gauge "caudal_queues" "Queues, including share groups, that this broker coordinates";
     QUEUE_LAG Gauge "caudal_queue_lag_records" "Records that the queue has not finished, including those that it has not read yet";
     QUEUE_DEAD_LETTERS Gauge "caudal_queue_dead_letters" "Records in the queue's dead letter topic that have not been redriven; an upper bound if the topic is shared";
+    QUEUE_DEAD_LETTERS_EXPIRY Gauge "caudal_queue_dead_letters_expiry_timestamp_seconds" "When the oldest waiting dead letter reaches the retention time of its topic; absent if none will";
+    QUEUE_DEAD_LETTERS_EXPIRED Gauge "caudal_queue_dead_letters_expired" "Dead letters that retention or a trim deleted while they waited, since the last redrive; an estimate if the topic is shared";
+    QUEUE_FORWARD_WAITING Gauge "caudal_queue_forward_waiting" "Records that wait in a forwarding queue until they are due";
+    QUEUE_FORWARD_LATE Gauge "caudal_queue_forward_late_seconds" "How long ago a forwarding queue should have moved or delivered its most overdue record";
+    QUEUE_FORWARD_BLOCKED Gauge "caudal_queue_forward_blocked" "1 if a forwarding queue cannot forward records, or its waiting topic can lose them";
     QUEUE_PARKED_KEYS Gauge "caudal_queue_parked_keys" "Keys of an ordered queue with so many unfinished records that their further ones stay in the log";
     QUEUE_DELIVERIES Counter "caudal_queue_deliveries_total" "Records delivered since the queue was created, including redeliveries";
     QUEUE_OPEN Gauge "caudal_queue_open_records" "Unfinished records that the queue has read, by state: ready, leased, delayed or dead";

@@ -19,7 +19,11 @@ impl Filter {
     /// What is wrong, and where.
     pub fn parse(text: &str) -> Result<Filter, String> {
         if text.len() > FILTER_BYTES_MAX {
-            return Err(format!("the filter has {} bytes, but the limit is {FILTER_BYTES_MAX}", text.len()));
+            return Err(format!(
+                "the filter has {} bytes, but the limit is {FILTER_BYTES_MAX}; match several values with \
+                 hasPrefix(headers.NAME, \"prefix\"), or divide them among several queues",
+                text.len()
+            ));
         }
         if text.trim().is_empty() {
             return Ok(Filter::All(Vec::new()));

@@ -13,6 +13,7 @@ mod backlog;
 mod backoff;
 mod filter;
 mod isolation;
+pub mod ladder;
 mod leasable;
 mod lease;
 mod ledger;

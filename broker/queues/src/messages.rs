@@ -246,6 +246,8 @@ messages! {
         dead_letter_error: String = 10 (string),
         /// Why finished records count as unfinished; empty if none do.
         inexact: String = 11 (string),
+        /// The recent error of a forwarding queue, or empty. Absent from release 0.6.0, which forwards nothing.
+        forward_error: Option<String> = 30 (string, optional),
     }
 
     #[derive(Copy)]

@@ -5,13 +5,14 @@ use std::ops::RangeInclusive;
 
 use caudal_broker_base::nearest::nearest;
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_proto::delay::{self, FORWARD_DELAY_MS, FORWARD_TO};
 use caudal_proto::name::TopicName;
 
 use self::keys::{
     ATTEMPTS, BACKOFF_MAX_MS, BACKOFF_MIN_MS, DEAD_LETTER_TOPIC, FILTER, ISOLATION, LATE_ACKS, LEASE_MS,
     ORDER, START,
 };
-use crate::{Definition, Filter, Rules, limits};
+use crate::{Definition, Filter, Rules, TopicKey, limits};
 
 pub mod keys {
     pub const START: &str = "share.auto.offset.reset";
@@ -40,6 +41,10 @@ const DEFAULTS: [(&str, &str, &str); 10] = [
     (LATE_ACKS, "reject", "reject"),
 ];
 
+/// The defaults that differ in a forwarding queue. Leases and backoffs are short, because they make records late.
+const FORWARDING_DEFAULTS: [(&str, &str); 4] =
+    [(LEASE_MS, "10000"), (ATTEMPTS, "0"), (BACKOFF_MAX_MS, "5000"), (LATE_ACKS, "accept")];
+
 /// Characters of a user's text that an error repeats.
 const SHOWN_CHARS: usize = 300;
 
@@ -54,7 +59,8 @@ pub enum Start {
 /// # Errors
 /// No setting has this name.
 pub fn check_key(key: &str) -> Result<(), Refusal> {
-    match nearest(key, DEFAULTS.map(|(key, ..)| key)).unwrap_or_default() {
+    let known = DEFAULTS.map(|(key, ..)| key).into_iter().chain([FORWARD_TO, FORWARD_DELAY_MS]);
+    match nearest(key, known).unwrap_or_default() {
         nearest if nearest == key => Ok(()),
         nearest => {
             Err(GroupRefusal::UnknownSetting { key: key.chars().take(SHOWN_CHARS).collect(), nearest }.into())
@@ -74,7 +80,59 @@ impl Definition {
         let as_kafka = self.share_group || (key == ATTEMPTS && !self.value(DEAD_LETTER_TOPIC).is_empty());
         let default =
             DEFAULTS.iter().find(|known| known.0 == key).map(|it| if as_kafka { it.2 } else { it.1 });
+        let forwarding = self.forward_to().and(FORWARDING_DEFAULTS.iter().find(|known| known.0 == key));
+        let default = forwarding.map(|known| known.1).or(default);
         self.settings.get(key).map(String::as_str).or(default).unwrap_or_default()
+    }
+
+    /// The topic to which the queue forwards its records when they are due.
+    pub fn forward_to(&self) -> Option<&str> {
+        self.settings.get(FORWARD_TO).map(String::as_str).filter(|target| !target.is_empty())
+    }
+
+    /// The topic in which the records wait, if this is a forwarding queue with that name.
+    pub fn waiting_topic(&self, queue: &str) -> Option<TopicKey> {
+        self.forward_to()?;
+        let name = delay::waiting_topic(queue);
+        self.topics.iter().find(|topic| topic.name == name).map(|topic| topic.id)
+    }
+
+    /// The delay of the records that have no due time of their own.
+    ///
+    /// # Errors
+    /// The setting is invalid.
+    pub fn forward_delay_ms(&self) -> Result<Option<i64>, Refusal> {
+        let Some(text) = self.settings.get(FORWARD_DELAY_MS).filter(|text| !text.is_empty()) else {
+            return Ok(None);
+        };
+        let max = limits::FORWARD_DELAY_MS_MAX;
+        match text.parse() {
+            Ok(ms) if (0..=max).contains(&ms) => Ok(Some(ms)),
+            _ => Err(self.invalid(FORWARD_DELAY_MS, format!("expected a number from 0 to {max}"))),
+        }
+    }
+
+    fn check_forwarding(&self, rules: &Rules) -> Result<(), Refusal> {
+        let target = match (self.forward_to(), self.forward_delay_ms()?) {
+            (Some(target), _) => target,
+            (None, None) => return Ok(()),
+            (None, Some(_)) => {
+                return Err(self.invalid(FORWARD_DELAY_MS, "only a queue with forward.to can delay records"));
+            }
+        };
+        let is_read = self.topics.iter().any(|topic| topic.name == target);
+        let dead = &rules.dead_letter_topic;
+        let conflicts = [
+            (self.share_group, FORWARD_TO, "a share group cannot forward records"),
+            (is_read, FORWARD_TO, "the queue reads this topic, so its records would loop"),
+            (dead == target, FORWARD_TO, "this is the queue's dead letter topic"),
+            (dead.is_empty(), DEAD_LETTER_TOPIC, "a forwarding queue needs one for invalid records"),
+            (rules.attempts != 0, ATTEMPTS, "a forwarding queue retries without limit"),
+            (rules.ordered, ORDER, "a forwarding queue has no order: set it on the target's queue"),
+            (rules.read_uncommitted, ISOLATION, "only committed records can be forwarded"),
+        ];
+        let conflict = conflicts.into_iter().find(|(applies, ..)| *applies);
+        conflict.map_or(Ok(()), |(_, key, why)| Err(self.invalid(key, why)))
     }
 
     /// The rejection of a setting's value.
@@ -134,6 +192,7 @@ impl Definition {
             lost_spans_max: limits::LOST_SPANS_MAX,
         };
         Filter::parse(&rules.filter).map_err(|why| self.invalid(FILTER, why))?;
+        self.check_forwarding(&rules)?;
         if rules.ordered && rules.late_acks {
             return Err(self.invalid(LATE_ACKS, "a queue with order=key cannot accept late acknowledgements"));
         }

@@ -1,8 +1,10 @@
 //! The values that the command line gives for all records.
 
 use caudal_client::{NewHeader, NewRecord};
+use caudal_proto::delay::DELIVER_AT;
 
 use super::Args;
+use super::due::Due;
 use crate::format::Input;
 
 pub(super) struct Defaults {
@@ -11,6 +13,7 @@ pub(super) struct Defaults {
     key: Option<Vec<u8>>,
     headers: Vec<(String, Option<Vec<u8>>)>,
     tombstone: bool,
+    due: Option<Due>,
 }
 
 impl Defaults {
@@ -25,6 +28,7 @@ impl Defaults {
                 .map(|pair| (pair.key.clone(), Some(pair.value.clone().into())))
                 .collect(),
             tombstone: args.tombstone,
+            due: args.deliver_at,
         }
     }
 
@@ -39,6 +43,10 @@ impl Defaults {
         if !self.headers.is_empty() {
             let parsed = std::mem::take(&mut input.headers);
             input.headers = self.headers.iter().cloned().chain(parsed).collect();
+        }
+        if let Some(due) = self.due {
+            input.headers.retain(|(name, _)| name != DELIVER_AT);
+            input.headers.push((DELIVER_AT.to_owned(), Some(due.time_ms().to_string().into_bytes())));
         }
     }
 

@@ -6,6 +6,7 @@
 mod atomic;
 mod defaults;
 mod document;
+mod due;
 mod encode;
 mod export;
 mod flight;
@@ -29,6 +30,7 @@ pub(crate) use run::run;
 const EXAMPLES: &str = r"Examples:
   caudal produce flights < flights.csv
   echo 'hello' | caudal produce greetings -k alice -H lang=en
+  echo 'remind alice' | caudal produce later --deliver-at +3d
   caudal produce orders -f '%k\t%v\n' -z zstd < orders.tsv
   caudal produce orders -f '%K{big32}%V{big32}%k%v' < orders.bin
   caudal produce users -f '%k %v\n' --tombstone --print '%k %p@%o\n' < changes.txt
@@ -63,6 +65,9 @@ pub(crate) struct Args {
     /// Header to add to all records; can be repeated
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     headers: Vec<Pair>,
+    /// Deliver the records at this time, such as +15m or 2027-03-01T08:00:00Z; see `caudal queue create --forward-to`
+    #[arg(long, value_name = "TIME", value_parser = due::Due::parse, allow_hyphen_values = true)]
+    deliver_at: Option<due::Due>,
     /// Input format string, or json for the output of `caudal consume -f json`
     #[arg(short, long, value_name = "FORMAT", default_value = r"%v\n", value_parser = InputForm::parse, allow_hyphen_values = true)]
     format: InputForm,

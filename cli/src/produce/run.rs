@@ -63,6 +63,11 @@ fn validate(context: &Context, args: &Args) -> Result<(), Failure> {
     if args.key.is_some() && args.format.steps.has_key {
         return Err(Failure::usage("-k cannot be used with a format that contains %k: choose one"));
     }
+    if args.deliver_at.is_some() && args.format.steps.has_topic {
+        return Err(Failure::usage(
+            "--deliver-at cannot be used with a format that contains %t: produce to one topic",
+        ));
+    }
     args.export.validate()
 }
 
@@ -108,6 +113,9 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
         // A missing topic is found before the first record, and even if there is no record.
         let partitions = client.admin().partitions(&args.topic).await;
         partitions.map_err(|error| Failure::or_create(error, &args.topic))?;
+    }
+    if args.deliver_at.is_some() {
+        client.admin().check_forwarded(&args.topic).await?;
     }
     // Parsing JSON removes the byte order marks and line ends that the warnings are about.
     let parses_json = args.format.is_json || (encoder.is_some() && !args.format.steps.has_key);

@@ -37,7 +37,7 @@ pub(crate) struct Args {
     /// Stop delivering this topic, and discard the progress in it
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     remove_topic: Vec<String>,
-    /// Write dead letters and push records with the permissions of this user
+    /// Write dead letters, and push or forward records, with the permissions of this user
     #[arg(long, value_name = "USER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     owner: Option<String>,
     /// Show the changes without applying them
@@ -88,7 +88,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         )?;
     }
     let (after, new_owner) = change.apply_with_owner().await?;
-    let after = Definition::new(&after);
+    let mut after = Definition::new(&after);
+    // A setting without a default disappears when it is reset.
+    for key in before.settings.keys() {
+        after.settings.entry(key.clone()).or_default();
+    }
 
     let mut changes =
         vec![Change { key: "topics".to_owned(), before: before.topics(), after: after.topics() }];

@@ -1,6 +1,7 @@
 //! `caudal queue create`.
 
 use caudal_client::{QueuePosition, Reason};
+use caudal_proto::delay::{FORWARD_DELAY_MS, FORWARD_TO};
 use serde::Serialize;
 
 use super::document::Definition;
@@ -14,7 +15,10 @@ use crate::values::{Pair, config_pair};
 const EXAMPLES: &str = r#"Examples:
   caudal queue create jobs --topic tasks
   caudal queue create billing --topic orders --order key --dead-letter-topic failed --max-attempts 10
-  caudal queue create europe --topic orders --filter 'headers.region = "eu"' --from end"#;
+  caudal queue create europe --topic orders --filter 'headers.region = "eu"' --from end
+  caudal queue create timer --topic later --forward-to tasks
+
+--forward-to also creates the topics that are missing: the inputs, the target, QUEUE.waiting and QUEUE.dead."#;
 
 /// Create a queue that delivers the records of existing topics
 #[derive(Debug, clap::Args)]
@@ -52,6 +56,8 @@ pub(crate) struct Args {
 struct Document {
     dry_run: bool,
     existed: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    created_topics: Vec<String>,
     #[serde(flatten)]
     queue: Definition,
 }
@@ -59,6 +65,11 @@ struct Document {
 pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure> {
     args.configs.extend(pair("order", args.order).into_iter().chain(pair("filter", args.filter)));
     let settings = args.settings.with(args.configs)?;
+    if settings.contains_key(FORWARD_DELAY_MS) && !settings.contains_key(FORWARD_TO) {
+        return Err(Failure::usage(
+            "--delay needs --forward-to: name the topic that receives the records when they are due",
+        ));
+    }
     let admin = context.connect().await?.admin();
     let mut queue = admin.new_queue(&args.name).validate_only(args.dry_run);
     queue = args.topics.into_iter().fold(queue, |queue, topic| queue.topic(topic));
@@ -66,21 +77,25 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     if let Some(position) = args.from {
         queue = queue.start(position);
     }
-    let (queue, existed) = match queue.create().await {
+    let ((queue, created_topics), existed) = match queue.create_with_topics().await {
         Err(error) if args.if_not_exists && error.reason() == Some(Reason::QueueExists) => {
-            (admin.describe_queue(&args.name).await?.queue, true)
+            ((admin.describe_queue(&args.name).await?.queue, Vec::new()), true)
         }
         result => (result?, false),
     };
     let queue = Definition::new(&queue);
     if context.json {
-        return context.print_json(&Document { dry_run: args.dry_run, existed, queue });
+        return context.print_json(&Document { dry_run: args.dry_run, existed, created_topics, queue });
     }
     let status = match (existed, args.dry_run) {
         (true, _) => "exists",
         (false, true) => "would be created",
         (false, false) => "created",
     };
+    if !created_topics.is_empty() {
+        let verb = if args.dry_run { "would create" } else { "created" };
+        context.note(&format!("{verb} the topics {}", created_topics.join(", ")));
+    }
     let mut table = Table::new(&["queue", "topics", "status"]);
     table.row([args.name, queue.topics(), status.to_owned()]);
     context.print_table(&table)

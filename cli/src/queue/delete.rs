@@ -1,5 +1,6 @@
 //! `caudal queue delete`.
 
+use caudal_client::Queue;
 use serde::Serialize;
 
 use crate::confirm::confirm;
@@ -46,6 +47,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         plan.push((name.as_str(), admin.delete_queue(name, true).await));
     }
     let names: Vec<&str> = plan.iter().filter(|(_, result)| result.is_ok()).map(|(name, _)| *name).collect();
+    for (name, result) in &plan {
+        if let Some(target) = result.as_ref().ok().and_then(Queue::forward_target) {
+            context.note(&format!(
+                "without queue {name:?}, the records that still wait do not reach topic {target:?}"
+            ));
+        }
+    }
     if !args.dry_run && !names.is_empty() {
         confirm(&format!("delete queue {}", names.join(", ")), args.yes)?;
     }

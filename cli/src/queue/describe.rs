@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use caudal_client::{QueueDescription, QueueHolder, QueueOwner, QueuePartition, QueueTotals};
+use caudal_proto::delay::waiting_topic;
 use serde::Serialize;
 
-use super::document::{Finding, Summary, number, or_dash};
+use super::document::{Finding, Forwarding, Summary, number, or_dash};
 use crate::context::{Context, print};
 use crate::failure::{Code, Failure};
 use crate::table::Table;
@@ -53,14 +54,16 @@ struct Receiver {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let (description, owner, dead_letters) =
-        context.connect().await?.admin().describe_queue_with_dead_letters(&args.name).await?;
+    let admin = context.connect().await?.admin();
+    let (description, owner, dead_letters) = admin.describe_queue_with_dead_letters(&args.name).await?;
+    let mut summary = Summary::new(&description, dead_letters);
+    summary.add_forwarding(&admin, &description.queue).await?;
     let is_complete = description.lag.is_some();
     if context.json {
-        context.print_json(&document(description, owner, dead_letters))?;
+        context.print_json(&document(description, owner, summary))?;
     } else {
         print(
-            tables(&description, owner, dead_letters)
+            tables(&description, owner, summary)
                 .iter()
                 .map(Table::render)
                 .collect::<Vec<_>>()
@@ -92,7 +95,7 @@ fn totals(totals: QueueTotals) -> [(&'static str, u64); 7] {
     ]
 }
 
-fn document(description: QueueDescription, owner: Option<QueueOwner>, dead_letters: Option<u64>) -> Document {
+fn document(description: QueueDescription, owner: Option<QueueOwner>, summary: Summary) -> Document {
     let partition = |QueuePartition { topic, partition, start_offset, end_offset, lag, .. }| Partition {
         topic,
         partition,
@@ -102,7 +105,7 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>, dead_lette
     };
     let receiver = |QueueHolder { receiver, records, held_ms, .. }| Receiver { receiver, records, held_ms };
     Document {
-        summary: Summary::new(&description, dead_letters),
+        summary,
         push_host: owner.as_ref().and_then(|owner| owner.push_host.clone()),
         owner: owner.map(|owner| owner.name),
         totals: totals(description.totals).into(),
@@ -112,16 +115,18 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>, dead_lette
     }
 }
 
-fn tables(
-    description: &QueueDescription,
-    owner: Option<QueueOwner>,
-    dead_letters: Option<u64>,
-) -> Vec<Table> {
-    let summary = Summary::new(description, dead_letters);
+fn tables(description: &QueueDescription, owner: Option<QueueOwner>, summary: Summary) -> Vec<Table> {
     let mut facts = Table::facts();
     for (name, value) in Summary::COLUMNS.into_iter().zip(summary.cells()) {
         facts.row([name.to_owned(), value]);
     }
+    for (name, value) in
+        Forwarding::COLUMNS.into_iter().zip(summary.forwarding.iter().flat_map(Forwarding::cells))
+    {
+        facts.row([name.to_owned(), value]);
+    }
+    // The counters and the waiting topic of a forwarding queue show its internal moves, which only --json includes.
+    let waiting = summary.forwarding.is_some().then(|| waiting_topic(&description.queue.name));
     if let Some(QueueOwner { name, push_host, .. }) = owner {
         facts.row(["owner".to_owned(), name]);
         if let Some(host) = push_host {
@@ -138,6 +143,9 @@ fn tables(
     }
     let mut partitions = Table::new(&["topic", "partition", "start", "end", "lag"]).right(&[1, 2, 3, 4]);
     for QueuePartition { topic, partition, start_offset, end_offset, lag, .. } in &description.partitions {
+        if Some(topic) == waiting.as_ref() {
+            continue;
+        }
         partitions.row([
             topic.clone(),
             partition.to_string(),
@@ -151,7 +159,9 @@ fn tables(
         let held = show_duration(i64::try_from(holder.held_ms).unwrap_or(i64::MAX));
         receivers.row([holder.receiver.clone(), holder.records.to_string(), held]);
     }
-    let mut tables = vec![facts, counters, settings, partitions];
+    let mut tables = vec![facts];
+    tables.extend(waiting.is_none().then_some(counters));
+    tables.extend([settings, partitions]);
     tables.extend((!description.receivers.is_empty()).then_some(receivers));
     tables
 }

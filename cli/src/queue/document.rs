@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Queue, QueueCounts, QueueDescription, QueueFinding};
+use caudal_client::{Admin, Error, Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding};
 use serde::Serialize;
+
+use crate::values::show_duration;
 
 #[derive(Serialize)]
 pub(super) struct Definition {
@@ -53,6 +55,8 @@ pub(super) struct Summary {
     dead: u64,
     parked_keys: u64,
     dead_letters: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) forwarding: Option<Forwarding>,
 }
 
 impl Summary {
@@ -72,7 +76,16 @@ impl Summary {
             dead,
             parked_keys,
             dead_letters,
+            forwarding: None,
         }
+    }
+
+    /// Requests the state of delayed delivery, if the queue forwards.
+    pub(super) async fn add_forwarding(&mut self, admin: &Admin, queue: &Queue) -> Result<(), Error> {
+        if queue.forward_target().is_some() {
+            self.forwarding = admin.describe_queue_forwarding(&queue.name).await?.map(Forwarding::new);
+        }
+        Ok(())
     }
 
     pub(super) fn cells(&self) -> [String; 9] {
@@ -89,6 +102,30 @@ impl Summary {
             self.coordinator.to_string(),
             self.dead_letters.map_or("-".to_owned(), |count| count.to_string()),
         ]
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct Forwarding {
+    target: String,
+    waiting: Option<i64>,
+    late_ms: Option<i64>,
+    problem: Option<String>,
+}
+
+impl Forwarding {
+    pub(super) const COLUMNS: [&str; 3] = ["forward-to", "waiting", "late"];
+
+    fn new(QueueForwarding { target, waiting, late_ms, problem, .. }: QueueForwarding) -> Self {
+        Forwarding { target, waiting, late_ms, problem }
+    }
+
+    pub(super) fn cells(&self) -> [String; 3] {
+        let late = match self.problem {
+            Some(_) => "blocked".to_owned(),
+            None => self.late_ms.map_or("-".to_owned(), show_duration),
+        };
+        [self.target.clone(), number(self.waiting), late]
     }
 }
 

@@ -1,10 +1,11 @@
-//! `caudal queue`: create, list, describe, explain, alter, seek, dead-letters, redrive, delete.
+//! `caudal queue`: create, list, describe, explain, alter, seek, dead-letters, redrive, discard, delete.
 
 mod alter;
 mod create;
 mod dead_letters;
 mod delete;
 mod describe;
+mod discard;
 mod document;
 mod explain;
 mod list;
@@ -43,6 +44,7 @@ enum Command {
     Seek(seek::Args),
     DeadLetters(dead_letters::Args),
     Redrive(redrive::Args),
+    Discard(discard::Args),
     Delete(delete::Args),
 }
 
@@ -57,6 +59,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Command::Seek(args) => seek::run(context, args).await,
         Command::DeadLetters(args) => dead_letters::run(context, args).await,
         Command::Redrive(args) => resumable(context, redrive::run(context, args)).await,
+        Command::Discard(args) => discard::run(context, args).await,
         Command::Delete(args) => delete::run(context, args).await,
     }
 }

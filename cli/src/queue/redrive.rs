@@ -40,7 +40,7 @@ struct Document<'a> {
     skipped: u64,
 }
 
-fn parse_letter(text: &str) -> Result<(i32, i64), String> {
+pub(super) fn parse_letter(text: &str) -> Result<(i32, i64), String> {
     let position = text.split_once('@').and_then(|(partition, offset)| {
         let partition = partition.parse::<i32>().ok().filter(|partition| *partition >= 0)?;
         let offset = offset.parse::<i64>().ok().filter(|offset| *offset >= 0)?;
@@ -71,7 +71,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         context.print_table(&table)?;
     }
     if letter.is_some() && records + skipped == 0 {
-        context.note("this dead letter has already been redriven");
+        context.note("this dead letter has already been redriven or discarded");
     }
     if skipped > 0 {
         let message = format!(

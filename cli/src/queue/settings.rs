@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_proto::delay::{FORWARD_DELAY_MS, FORWARD_TO};
+
 use crate::failure::Failure;
 use crate::values::{Pair, parse_duration};
 
@@ -21,6 +23,12 @@ pub(super) struct Settings {
     /// Delay before a retry: constant, or doubling from MIN to MAX [default: 1s:1m]
     #[arg(long, value_name = "MIN[:MAX]", value_parser = parse_backoff)]
     backoff: Option<(Duration, Duration)>,
+    /// Delayed delivery: forward each record to this topic when it is due, instead of delivering it to workers
+    #[arg(long, value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    forward_to: Option<String>,
+    /// With --forward-to, a record without a delivery time is due this long after its timestamp [default: it becomes a dead letter]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    delay: Option<Duration>,
 }
 
 impl Settings {
@@ -33,6 +41,8 @@ impl Settings {
             pair("share.record.lock.duration.ms", self.lease.map(ms)),
             pair("backoff.min.ms", self.backoff.map(|(min, _)| ms(min))),
             pair("backoff.max.ms", self.backoff.map(|(_, max)| ms(max))),
+            pair(FORWARD_TO, self.forward_to),
+            pair(FORWARD_DELAY_MS, self.delay.map(ms)),
         ];
         let mut settings = BTreeMap::new();
         for Pair { key, value } in flags.into_iter().flatten().chain(others) {

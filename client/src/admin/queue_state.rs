@@ -6,6 +6,8 @@ use std::ops::RangeInclusive;
 use crate::error::Error;
 use crate::topic::TopicId;
 
+pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
 /// The definition of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -36,7 +38,12 @@ impl Queue {
 
     /// The topic for records that are rejected or out of delivery attempts.
     pub fn dead_letter_topic(&self) -> Option<&str> {
-        self.setting("errors.deadletterqueue.topic.name").filter(|topic| !topic.is_empty())
+        self.setting(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty())
+    }
+
+    /// The topic to which the queue forwards records when they are due; `None` if it delivers them to receivers.
+    pub fn forward_target(&self) -> Option<&str> {
+        self.setting(caudal_proto::delay::FORWARD_TO).filter(|topic| !topic.is_empty())
     }
 }
 
@@ -101,6 +108,20 @@ pub struct QueueDescription {
     pub receivers: Vec<QueueHolder>,
     /// Why the queue is in its present state, the most important reason first.
     pub findings: Vec<QueueFinding>,
+}
+
+/// The state of a queue that forwards records when they are due.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueForwarding {
+    /// The topic that receives them.
+    pub target: String,
+    /// The records that are not delivered yet, if known. The number is approximate while they move.
+    pub waiting: Option<i64>,
+    /// How far the queue is behind its schedule, in ms, if known.
+    pub late_ms: Option<i64>,
+    /// Why the queue cannot forward, and what to do.
+    pub problem: Option<String>,
 }
 
 /// The unfinished records that a queue has read from its topics.

@@ -3,8 +3,8 @@
 use caudal_proto::v1 as wire;
 
 use super::queue_state::{
-    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueOffset, QueueOwner, QueuePartition,
-    QueuePosition, QueueTopic, QueueTotals,
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding, QueueHolder, QueueOffset,
+    QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals,
 };
 use crate::error::Error;
 use crate::topic_wire::{malformed, topic_id};
@@ -52,6 +52,15 @@ pub(super) fn description(response: wire::QueueDescription) -> Result<QueueDescr
         receivers: response.receivers.into_iter().map(holder).collect(),
         findings: response.findings.into_iter().map(finding).collect(),
     })
+}
+
+pub(super) fn forwarding(forwarding: wire::QueueForwarding) -> QueueForwarding {
+    QueueForwarding {
+        target: forwarding.target,
+        waiting: forwarding.waiting,
+        late_ms: forwarding.late_ms,
+        problem: Some(forwarding.problem).filter(|problem| !problem.is_empty()),
+    }
 }
 
 fn partition(partition: wire::QueuePartition) -> Result<QueuePartition, Error> {

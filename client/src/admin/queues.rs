@@ -150,8 +150,8 @@ fn check_owners_supported(validated: &wire::Queue) -> Result<(), Error> {
 #[derive(Debug, Clone)]
 #[must_use = "nothing is created until `create` is awaited"]
 pub struct QueueBuilder {
-    client: Client,
-    request: wire::CreateQueueRequest,
+    pub(super) client: Client,
+    pub(super) request: wire::CreateQueueRequest,
 }
 
 impl QueueBuilder {
@@ -202,13 +202,23 @@ impl QueueBuilder {
     /// # Errors
     /// `Exists`; `NotFound` for a missing topic; `Invalid`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn create(self) -> Result<Queue, Error> {
+        Ok(Box::pin(self.create_with_topics()).await?.0)
+    }
+
+    /// Creates the queue from existing topics.
+    pub(super) async fn send(self) -> Result<Queue, Error> {
         if !self.request.owner.is_empty() {
             let check = wire::CreateQueueRequest { validate_only: true, ..self.request.clone() };
             check_owners_supported(
                 &self.client.call_idempotent_if(true, methods::CREATE_QUEUE, check).await?,
             )?;
         }
-        convert::queue(self.client.call(methods::CREATE_QUEUE, self.request).await?)
+        let validate_only = self.request.validate_only;
+        let queue = convert::queue(self.client.call(methods::CREATE_QUEUE, self.request).await?)?;
+        if !validate_only {
+            self.client.admin().mark_inputs(&queue).await?;
+        }
+        Ok(queue)
     }
 }
 
@@ -258,7 +268,7 @@ impl QueueAlteration {
     }
 
     /// Sets the [owner](QueueOwner::name). Naming another user needs `alter` on the cluster. Without this call, the owner
-    /// changes only if the dead letter topic or the push endpoint is set, and is then the caller.
+    /// changes only if the dead letter topic, `forward.to` or the push endpoint is set, and is then the caller.
     pub fn owner(mut self, owner: impl Into<String>) -> Self {
         self.request.owner = owner.into();
         self
@@ -289,10 +299,15 @@ impl QueueAlteration {
                 &self.client.call_idempotent_if(true, methods::ALTER_QUEUE, check).await?,
             )?;
         }
+        let adds_topics = !self.request.add_topics.is_empty() && !self.request.validate_only;
         let keeps_topics = self.request.remove_topics.is_empty();
         let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);
         let queue = call.await?;
         let owner = Some(queue.owner.clone()).filter(|name| !name.is_empty());
-        Ok((convert::queue(queue)?, owner))
+        let queue = convert::queue(queue)?;
+        if adds_topics {
+            self.client.admin().mark_inputs(&queue).await?;
+        }
+        Ok((queue, owner))
     }
 }

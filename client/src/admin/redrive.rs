@@ -2,6 +2,7 @@
 
 mod calls;
 mod dead_letters;
+mod discard;
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use caudal_proto::redrive::{self, Letters, PROGRESS_ANNOTATION, Plan};
 
 use self::calls::Calls;
 pub use self::dead_letters::DeadLetter;
+pub use self::discard::Discarded;
 use super::Admin;
 use crate::consumer::Isolation;
 use crate::error::{Error, ErrorKind};
@@ -97,14 +99,7 @@ impl Admin {
             ));
         };
         let metadata = topic_metadata(self.client(), topic).await?;
-        let letters = match letters {
-            Some(Letters::One { partition, .. }) if !(0..metadata.count()).contains(&partition) => {
-                let message = format!("dead letter topic {topic:?} has no partition {partition}");
-                return Err(Error::new(ErrorKind::NotFound, message));
-            }
-            Some(letters) => letters,
-            None => self.all_letters(topic, metadata.count()).await?,
-        };
+        let letters = self.select_letters(topic, metadata.count(), letters).await?;
         let mut sources = BTreeMap::new();
         let mut topics = BTreeMap::from([(topic.to_owned(), self.export_from(topic, metadata.id))]);
         for source in queue.topics.iter().filter(|source| !source.deleted) {
@@ -127,6 +122,23 @@ impl Admin {
         let counts = redrive::run(&calls, plan, letters).await?;
         let skipped = counts.invalid + counts.unverified;
         Ok(Redriven { dead_letter_topic: topic.to_owned(), records: counts.records, skipped })
+    }
+
+    /// Checks the partition of a single letter. Without `letters`, selects all up to the present end.
+    async fn select_letters(
+        &self,
+        topic: &str,
+        partition_count: i32,
+        letters: Option<Letters>,
+    ) -> Result<Letters, Error> {
+        match letters {
+            Some(Letters::One { partition, .. }) if !(0..partition_count).contains(&partition) => {
+                let message = format!("dead letter topic {topic:?} has no partition {partition}");
+                Err(Error::new(ErrorKind::NotFound, message))
+            }
+            Some(letters) => Ok(letters),
+            None => self.all_letters(topic, partition_count).await,
+        }
     }
 
     async fn all_letters(&self, topic: &str, partition_count: i32) -> Result<Letters, Error> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::{Client, Inner};
 use crate::config::ClientConfig;
+use crate::delay::ForwardedTopics;
 use crate::error::{Error, ErrorKind};
 use crate::security::{Key, Profile, Security, Source};
 use crate::unreached::Unreached;
@@ -119,7 +120,15 @@ impl ClientBuilder {
         self.config.check()?;
         let security = Security::open(self.security).await?;
         let (known, unreached, background) = (Mutex::default(), Unreached::default(), Mutex::default());
-        let client = Client(Arc::new(Inner { config: self.config, security, known, unreached, background }));
+        let forwarded = ForwardedTopics::default();
+        let client = Client(Arc::new(Inner {
+            config: self.config,
+            security,
+            known,
+            unreached,
+            forwarded,
+            background,
+        }));
         client.get_metadata(Vec::new()).await.map_err(or_other_port)?;
         Ok(client)
     }

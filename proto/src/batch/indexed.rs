@@ -41,6 +41,17 @@ impl<'a> IndexedRecord<'a> {
         all.filter(|(key, _)| *key == name.as_bytes()).last().map(|(_, value)| value.unwrap_or_default())
     }
 
+    /// The names of its headers, in order.
+    pub fn header_names(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let mut rest = self.headers;
+        std::iter::from_fn(move || layout::take_header(&mut rest).ok()).map(|(name, _)| name)
+    }
+
+    /// The timestamp that its producer has set, in ms since the epoch.
+    pub fn timestamp(&self) -> i64 {
+        self.timestamp
+    }
+
     /// Its [digest](crate::redrive::digest) as a record of this partition.
     pub fn redrive_digest(&self, topic: &str, partition: i32) -> String {
         let mut rest = self.headers;

@@ -31,7 +31,7 @@ pub enum Problem {
     NoLetter(String),
     /// The progress has no space for another letter.
     #[error(
-        "{} dead letters have been retried out of order, which is the limit: retry the oldest ones, redrive all, or \
+        "{} dead letters have been retried or discarded out of order, which is the limit: retry the oldest ones, redrive all, or \
          trim the dead letter topic",
         RETRIED_MAX
     )]

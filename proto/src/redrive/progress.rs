@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The annotation of a queue that stores its [`Progress`]. Its value is the id of the dead letter topic, followed by
 /// ` PARTITION:OFFSET` for each partition that was read, by ` uPARTITION:OFFSET` for its first unverified letter, and by
-/// ` rPARTITION:OFFSET` for each letter that was retried out of order. Release 0.5.0 ignores the last kind.
+/// ` rPARTITION:OFFSET` for each letter that was retried or discarded out of order. Release 0.5.0 ignores the last kind.
 pub const PROGRESS_ANNOTATION: &str = "caudal.redrive";
 
 /// How far a queue's dead letters have been redriven.
@@ -16,7 +16,7 @@ pub struct Progress {
     pub offsets: BTreeMap<i32, i64>,
     /// From these offsets on, unverified letters have been skipped.
     pub unverified: BTreeMap<i32, i64>,
-    /// The partitions and offsets of letters that were retried singly, and that a redrive has yet to read.
+    /// The partitions and offsets of letters that were retried or discarded singly, and that a redrive has yet to read.
     pub retried: BTreeSet<(i32, i64)>,
 }
 

@@ -52,7 +52,7 @@ pub enum Letters {
 /// What a run has done, or would do.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// The records that were produced.
+    /// The records that were produced, or the letters that were discarded.
     pub records: u64,
     /// Skipped letters whose source is not a partition of the queue, or that have a header name that is not UTF-8.
     pub invalid: u64,
@@ -67,8 +67,28 @@ pub struct Counts {
 /// # Errors
 /// A call of the cluster fails, or there is a [`Problem`]. The progress up to there has been stored if that was possible.
 pub async fn run<C: Cluster>(cluster: &C, plan: Plan, letters: Letters) -> Result<Counts, C::Error> {
+    settle(cluster, plan, letters, false).await
+}
+
+/// Marks letters as done without producing them, so that no later run retries them. They need not be valid or verified.
+/// [`Letters::Before`] includes the unverified letters that earlier runs have skipped, but does not count them.
+///
+/// # Errors
+/// See [`run`].
+pub async fn discard<C: Cluster>(cluster: &C, plan: Plan, letters: Letters) -> Result<Counts, C::Error> {
+    // A run with unverified letters would otherwise go back to the first skipped one, and read the discarded ones after it.
+    settle(cluster, Plan { with_unverified: true, ..plan }, letters, true).await
+}
+
+async fn settle<C: Cluster>(
+    cluster: &C,
+    plan: Plan,
+    letters: Letters,
+    discards: bool,
+) -> Result<Counts, C::Error> {
     let mut run = Run {
         cluster,
+        discards,
         progress: Progress::parse(plan.topic_id.clone(), &plan.annotation),
         plan,
         originals: Originals::default(),
@@ -87,6 +107,7 @@ pub async fn run<C: Cluster>(cluster: &C, plan: Plan, letters: Letters) -> Resul
 
 struct Run<'a, C> {
     cluster: &'a C,
+    discards: bool,
     /// Its annotation is the last value that the cluster has reported.
     plan: Plan,
     progress: Progress,
@@ -99,6 +120,7 @@ struct Run<'a, C> {
 /// What to do with a letter of the queue.
 enum Verdict {
     Produce(Retry),
+    Discard,
     AlreadyRedriven,
     Invalid,
     Unverified,
@@ -114,6 +136,7 @@ struct Step {
     offsets: Vec<i64>,
     invalid: Vec<i64>,
     unverified: Vec<i64>,
+    discarded: u64,
 }
 
 impl<C: Cluster> Run<'_, C> {
@@ -127,7 +150,7 @@ impl<C: Cluster> Run<'_, C> {
             Verdict::AlreadyRedriven => {}
             Verdict::Invalid => self.counts.invalid = 1,
             Verdict::Unverified => self.counts.unverified = 1,
-            Verdict::Produce(retry) => {
+            verdict @ (Verdict::Produce(_) | Verdict::Discard) => {
                 let mark =
                     |progress: &mut Progress| progress.mark_retried(partition, offset, fetched.log_start);
                 let mut marked = self.progress.clone();
@@ -138,9 +161,11 @@ impl<C: Cluster> Run<'_, C> {
                 if !self.plan.validate_only {
                     // A user who cannot store the progress would produce the record on every attempt.
                     self.cluster.check_progress(marked.text()).await?;
-                    let (acknowledged, result) = self.cluster.produce(&[retry]).await;
-                    result?;
-                    assert_eq!(acknowledged, 1, "invariant: the first record is always attempted");
+                    if let Verdict::Produce(retry) = verdict {
+                        let (acknowledged, result) = self.cluster.produce(&[retry]).await;
+                        result?;
+                        assert_eq!(acknowledged, 1, "invariant: the first record is always attempted");
+                    }
                     self.store(mark).await?;
                 }
                 self.counts.records = 1;
@@ -190,7 +215,7 @@ impl<C: Cluster> Run<'_, C> {
         let next = step.next;
         step.invalid.retain(|offset| *offset < next);
         step.unverified.retain(|offset| *offset < next);
-        self.counts.records += acknowledged as u64;
+        self.counts.records += acknowledged as u64 + step.discarded;
         self.counts.invalid += step.invalid.len() as u64;
         self.counts.unverified += step.unverified.len() as u64;
         if !self.plan.validate_only && next > start {
@@ -256,12 +281,17 @@ impl<C: Cluster> Run<'_, C> {
             }
             Verdict::Invalid if is_pending => step.invalid.push(letter.offset),
             Verdict::Unverified if is_pending => step.unverified.push(letter.offset),
-            Verdict::Invalid | Verdict::Unverified | Verdict::AlreadyRedriven => {}
+            Verdict::Discard if is_pending => step.discarded += 1,
+            Verdict::Discard | Verdict::Invalid | Verdict::Unverified | Verdict::AlreadyRedriven => {}
         }
         Ok(())
     }
 
     async fn examine(&mut self, partition: i32, letter: &Record) -> Result<Verdict, C::Error> {
+        if self.discards {
+            let is_open = self.progress.may_be_retried(partition, letter.offset);
+            return Ok(if is_open { Verdict::Discard } else { Verdict::AlreadyRedriven });
+        }
         let is_source = |retry: &Retry| {
             let count = self.plan.sources.get(&retry.topic).copied().unwrap_or(0);
             usize::try_from(retry.partition).is_ok_and(|partition| partition < count)
@@ -298,7 +328,10 @@ impl<C: Cluster> Run<'_, C> {
                 return Ok(());
             }
             let stored = self.cluster.replace_progress(self.plan.annotation.clone(), changed.text()).await;
-            let context = "cannot store the progress, so the next redrive may repeat records";
+            let context = match self.discards {
+                true => "cannot store the progress, so some letters may not have been discarded",
+                false => "cannot store the progress, so the next redrive may repeat records",
+            };
             self.plan.annotation = stored.map_err(|error| C::with_context(error, context.to_owned()))?;
             self.progress = Progress::parse(self.plan.topic_id.clone(), &self.plan.annotation);
         }
@@ -306,7 +339,8 @@ impl<C: Cluster> Run<'_, C> {
 
     fn at(&self, error: C::Error, partition: i32, offset: i64) -> C::Error {
         let topic = &self.plan.dead_letter_topic;
-        C::with_context(error, format!("cannot redrive offset {offset} of {topic}:{partition}"))
+        let action = if self.discards { "discard" } else { "redrive" };
+        C::with_context(error, format!("cannot {action} offset {offset} of {topic}:{partition}"))
     }
 }
 

@@ -124,3 +124,24 @@ async fn changes_of_a_queue_and_denials_are_audited() {
         assert!(event.contains("ann"), "{event}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_reader_of_the_topic_sees_the_headers_of_a_skipped_record() {
+    let secured = Secured::start(1, &[]);
+    let operator = secured.operator();
+    let settings = [("filter".to_owned(), "headers:wanted".to_owned())].into();
+    operator
+        .ask::<()>("CreateQueue", v1::CreateQueueRequest { settings, ..creation(&[TOPIC], "") })
+        .await
+        .unwrap();
+    operator.append(TOPIC).await;
+    wait::until_async("the operator sees the skipped record", async || {
+        operator.ask::<()>("Receive", receive(0)).await?;
+        wait::that(operator.queue().await?, |it| it.findings[0].message.contains("which has no headers"))
+    })
+    .await;
+    let ann = secured.grpc(0, secured.user("ann", &[on_queue(All), on_topic(Operation::Describe)]).await);
+    let finding = ann.queue().await.unwrap().findings.remove(0);
+    assert_eq!(finding.kind, "filter_matches_nothing");
+    assert!(!finding.message.contains("which has"), "{finding:?}");
+}

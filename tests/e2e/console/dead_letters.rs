@@ -1,4 +1,4 @@
-//! Retrying dead letters in the console.
+//! Retrying and discarding dead letters in the console.
 
 use caudal_client::{Codec, NewRecord};
 use caudal_tests::console::{Client, Response};
@@ -6,6 +6,7 @@ use caudal_tests::jobs::{DEAD_LETTERS, Jobs, drained, next};
 
 const LIST: &str = "/ui/queue/dead-letters?id=jobs";
 const REDRIVE: &str = "/ui/queue/redrive?id=jobs";
+const DISCARD: &str = "/ui/queue/discard?id=jobs";
 
 /// Submits the form of a preview.
 fn apply(client: &Client, preview: &Response) -> Response {
@@ -122,4 +123,48 @@ async fn a_dead_letter_cannot_be_sent_to_its_topic_again() {
     // An application has copied the headers.
     fixture.input("v\n").ok("produce tasks -H __dlq.errors.group=jobs -H __dlq.errors.target=failed");
     client.get("/ui/topics/tasks/record?partition=0&offset=2").assert(200, "Send again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_result_for_one_letter_is_shown_above_the_others() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.reject_all("abc").await;
+    let client = Client::of(&fixture);
+    let retried = apply(&client, &preview_of(&client, 1));
+    retried.assert(200, "Retried 1 dead letter");
+    assert_eq!(listed(&retried), ["0@0", "0@2"]);
+
+    let preview = client.get(&format!("{DISCARD}&partition=0&offset=2"));
+    let discarded = client.post(DISCARD, &[&preview.hidden_fields()[..], &[("step", "apply")]].concat());
+    discarded.assert(200, "Discarded 1 dead letter");
+    assert_eq!(listed(&discarded), ["0@0"]);
+    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcb");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_overview_counts_failed_jobs_until_they_are_discarded() {
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    let client = Client::of(&fixture);
+    assert!(!client.get("/ui/").body.contains("to retry or discard"));
+    fixture.reject_all("ab").await;
+    let preview = client.get(DISCARD);
+    fixture.reject_all("c").await;
+    client.get("/ui/").assert(200, "3 failed jobs to retry or discard");
+    let confirm = |name| {
+        client
+            .post(DISCARD, &[&preview.hidden_fields()[..], &[("step", "apply"), ("confirm", name)]].concat())
+    };
+    confirm("").assert(400, "does not match");
+    confirm("jobs").assert(200, "Discarded 2 dead letters");
+    client.get("/ui/").assert(200, "1 failed job to retry or discard");
+    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abc");
+
+    fixture.ok("topic trim failed -p 0 --before-offset 3 --yes");
+    client.get("/ui/").assert(200, "1 failed job deleted before a retry");
+    fixture.ok("queue discard jobs --all --yes");
+    assert!(!client.get("/ui/").body.contains("deleted before a retry"));
+
+    fixture.ok("queue create plain --topic tasks");
+    fixture.run(["consume", "--queue", "plain", "-n", "1", "--exec", "exit 65"]);
+    client.get("/ui/").assert(200, "1 failed job dropped");
 }

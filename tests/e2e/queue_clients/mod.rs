@@ -1,6 +1,8 @@
 //! Queues through the SDK and the command line.
 
 mod commands;
+mod delayed;
+mod discard;
 mod receiver;
 mod redrive;
 mod scripts;

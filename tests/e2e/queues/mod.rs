@@ -2,6 +2,9 @@
 
 mod dead_letters;
 mod delivery;
+mod filters;
+mod forwarding;
+mod last_attempts;
 
 use caudal_proto::v1::{self, Outcome, SettleError};
 use caudal_tests::queues::*;

@@ -98,3 +98,34 @@ fn retries_are_remembered_and_continue_after_a_failover() {
         wait::until("the records are readable", || Ok(cluster.run("consume tasks -e -f %v").success()?));
     assert!(["abccba", "abccbba"].contains(&values.as_str()), "{values}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn discarding_needs_no_permission_to_write_jobs_and_is_audited() {
+    let cluster = with_dead_letters();
+    for user in ["reader", "owner"] {
+        create_user(&cluster, user);
+        for permission in ["describe --group jobs", "read tasks", "read failed", "write failed"] {
+            cluster.ok(format!("access allow {user} {permission}"));
+        }
+    }
+    cluster.ok("access allow owner alter-configs --group jobs");
+    wait_until_users_agree(&cluster).await;
+    let path = "/ui/queue/discard?id=jobs&partition=0&offset=1";
+    let owner = Client::session(&cluster.brokers[0], "owner");
+    let preview =
+        wait::until("the preview is shown", || wait::that(owner.get(path), |page| page.status == 200));
+    let fields = [&preview.hidden_fields()[..], &[("step", "apply")]].concat();
+    for (client, status) in [(Client::session(&cluster.brokers[1], "reader"), 403), (owner, 200)] {
+        let response = wait::until("the response is final", || {
+            wait::that(client.post(path, &fields), |page| page.status < 503)
+        });
+        assert_eq!(response.status, status, "{response:?}");
+    }
+    wait::until("the audit log has the event", || {
+        wait::that(cluster.run("consume __audit -e").success()?, |events| {
+            events
+                .lines()
+                .any(|event| event.contains("discarded dead letters") && event.contains("letter 0@1"))
+        })
+    });
+}

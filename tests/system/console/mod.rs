@@ -4,3 +4,4 @@ mod dead_letters;
 mod exposure;
 mod login;
 mod permissions;
+mod webhooks;

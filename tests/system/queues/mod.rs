@@ -1,5 +1,7 @@
 //! Queues through `QueueService`, in a cluster.
 
+mod dead_letter_expiry;
+mod scattered_reads;
 mod slow_leader;
 
 use caudal_harness::wait;

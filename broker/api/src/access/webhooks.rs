@@ -8,6 +8,7 @@ mod delivery;
 mod health;
 mod schemes;
 mod secrets;
+mod statistics;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub use self::health::Sender;
 pub(crate) use self::health::watch;
 use self::schemes::{SCHEMES, Scheme};
 use self::secrets::Secrets;
+use self::statistics::Deliveries;
 use crate::RequestContext;
 
 /// All endpoints of a broker.
@@ -38,6 +40,7 @@ pub struct Endpoint {
     scheme: &'static Scheme,
     secrets: ArcSwap<Secrets>,
     activity: Activity,
+    deliveries: Deliveries,
 }
 
 impl Webhooks {
@@ -83,6 +86,7 @@ impl Endpoint {
             scheme,
             secrets: ArcSwap::from_pointee(secrets),
             activity: Activity::default(),
+            deliveries: Deliveries::default(),
         })
     }
 

@@ -21,8 +21,9 @@ use crate::records::cluster_offsets;
 pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
-        let (groups, queues) = tokio::join!(look(&context), context.local_queues(true));
-        crate::queues::health::report(&context, &queues);
+        let (groups, queues, unserved) =
+            tokio::join!(look(&context), context.local_queues(true), context.unserved_forwarders());
+        crate::queues::health::report(&context, &queues, unserved);
         context.groups.keep(GroupsLook { queues: sample_queues(queues), ..groups });
     }
 }
@@ -83,12 +84,16 @@ fn sample_queues(queues: Vec<QueueDescription>) -> QueueSurvey {
     let sample = |description: QueueDescription| QueueSample {
         name: description.queue.unwrap_or_default().name,
         lag: description.lag,
+        forwarding: description.forwarding,
         dead_letters: description.dead_letters,
+        dead_letters_expire_ms: description.dead_letters_expire_ms,
+        dead_letters_expired: description.dead_letters_expired,
         counts: description.counts.unwrap_or_default(),
         totals: description.totals.unwrap_or_default(),
     };
     let mut samples: Vec<QueueSample> = queues.into_iter().map(sample).collect();
-    samples.sort_by(|a, b| (a.lag == Some(0), &a.name).cmp(&(b.lag == Some(0), &b.name)));
+    let is_idle = |queue: &QueueSample| queue.lag == Some(0) && queue.forwarding.is_none();
+    samples.sort_by(|a, b| (is_idle(a), &a.name).cmp(&(is_idle(b), &b.name)));
     samples.truncate(GROUPS_LOOKED_AT_MAX);
     QueueSurvey { coordinated, samples }
 }

@@ -68,6 +68,7 @@ impl RequestContext {
             definition.owner = self.new_owner(&request.owner)?;
             definition.settings.extend(request.settings);
             definition.annotations.extend(request.annotations);
+            self.check_new_target(name, &definition, None).await?;
             let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
             let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
             let change = Change { name, definition, added, start, is_checked: true, validate_only, what };
@@ -106,15 +107,21 @@ impl RequestContext {
                 if !has_expected_annotations(&definition, &request) {
                     return Ok(self.shown_queue(name, &definition));
                 }
+                let before = definition.clone();
                 definition.topics.retain(|topic| !removed.contains(&topic.name));
                 definition.owner = owner.clone().unwrap_or(definition.owner);
+                let target = definition.forward_to().map(str::to_owned);
                 definition.settings.retain(|key, _| !reset.contains(key));
                 definition.settings.extend(set.clone());
                 definition.annotations.extend(annotations.clone());
+                self.check_new_target(name, &definition, target.as_deref()).await?;
                 let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
                 let validate_only = request.validate_only;
                 let change = Change { name, definition, added, start: None, is_checked, validate_only, what };
                 if let Some(queue) = self.configure(change).await? {
+                    if !validate_only {
+                        self.unmark_inputs(name, &before, &|topic| removed.contains(topic)).await?;
+                    }
                     return Ok(queue);
                 }
             }
@@ -172,6 +179,7 @@ impl RequestContext {
             let (queue, created_ms) = (self.shown_queue(name, &definition), definition.created_ms);
             // If the response is lost, the repetition finds no queue, or a new one that it must not delete.
             while !request.validate_only && definition.created_ms == created_ms {
+                self.unmark_inputs(name, &definition, &|_| true).await?;
                 let what = format!("deleted queue {name:?}");
                 match self.change_queue(name, definition.revision, Action::Delete(()), what).await {
                     Ok(Response { definition: Some(newer), .. }) => definition = newer,
@@ -224,7 +232,8 @@ impl RequestContext {
         if change.is_checked {
             self.check_caller(&definition, rules.dead_letter_topic != before.dead_letter_topic).await?;
         }
-        let positions = self.start_positions(&definition, &added, change.start).await?;
+        self.check_forwarding(name, &definition, &added)?;
+        let positions = self.start_positions(name, &definition, &added, change.start).await?;
         if change.validate_only {
             return Ok(Some(self.shown_queue(name, &definition)));
         }

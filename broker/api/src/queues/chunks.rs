@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::Partition;
-use caudal_proto::batch::{Codec, Header, Indexed};
+use caudal_proto::batch::{Codec, Header, Indexed, IndexedRecord};
 use caudal_proto::v1::{self, Reason};
 use parking_lot::Mutex;
 
@@ -38,6 +38,15 @@ impl Chunk {
     /// The batches that end at or after an offset.
     pub(super) fn batches(&self, from: i64) -> &[Batch] {
         &self.batches[self.batches.partition_point(|batch| batch.last < from)..]
+    }
+
+    /// The records from an offset on. A malformed batch counts as one, `None`, which is rejected when it is leased.
+    pub(super) fn records(&self, from: i64) -> impl Iterator<Item = (i64, Option<IndexedRecord<'_>>)> {
+        self.batches(from).iter().flat_map(move |batch| {
+            let readable = batch.records.iter().flat_map(move |records| records.records(from));
+            let malformed = batch.records.is_none().then_some((batch.last, None));
+            readable.map(|record| (record.offset, Some(record))).chain(malformed)
+        })
     }
 
     /// Takes batches until they fill `bytes_max` when decompressed.

@@ -171,6 +171,7 @@ impl RequestContext {
         for status in &mut response.statuses {
             self.queues.feeders.report(status);
             self.queues.movers.report(status);
+            self.queues.forwarders.report(status, self);
             if let Some(resolver) = &resolver {
                 Box::pin(resolver.resolve(status)).await;
             }

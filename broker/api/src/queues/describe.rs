@@ -55,6 +55,11 @@ impl RequestContext {
             let mut description = self.queue_description(&status, &logs);
             description.findings =
                 findings(&status, &description, &logs, |topic| self.topic_id(topic).is_some());
+            // These follow the other problems, and precede "No lag."
+            let mut unnoticed = self.expiry_findings(&status, &description);
+            unnoticed.extend(self.unmatched_filter(&status, &logs).await);
+            let problems = description.findings.iter().take_while(|finding| finding.is_problem).count();
+            description.findings.splice(problems..problems, unnoticed);
             if request.with_finished {
                 mark_if_blocked(&mut description);
             }
@@ -167,6 +172,10 @@ impl RequestContext {
             let partitions = partitions_of(&self.live_topics(&status.definition)).into_iter();
             all.extend(partitions.map(|partition| (partition, next.get(&partition).copied().unwrap_or(0))));
             all.extend(self.redrive_positions(status).into_iter().flat_map(|(positions, _)| positions));
+            if status.definition.forward_to().is_some() {
+                // The first unfinished records show how late the queue is.
+                all.extend(status.partitions.iter().map(|it| (it.position.partition, it.position.offset)));
+            }
         }
         let lookups: Vec<_> = all.iter().map(|&(partition, next)| (partition, At::Offset(next))).collect();
         let logs = self.logs(&lookups, DESCRIBE_WAIT).await;
@@ -175,7 +184,10 @@ impl RequestContext {
 
     /// Where a redrive would continue in each partition, and its whole progress; `None` if there is no dead letter topic that
     /// the caller may describe.
-    fn redrive_positions(&self, status: &Status) -> Option<(Vec<(Partition, i64)>, redrive::Progress)> {
+    pub(super) fn redrive_positions(
+        &self,
+        status: &Status,
+    ) -> Option<(Vec<(Partition, i64)>, redrive::Progress)> {
         let name = &status.definition.rules.dead_letter_topic;
         let id = self.topic_id(name).filter(|_| self.may(Right::topic(Operation::Describe, name)))?;
         let topic = self.views.topic_by_id(id).filter(|_| status.totals.dead_lettered > 0);
@@ -188,7 +200,7 @@ impl RequestContext {
     }
 
     /// An upper bound, because other queues and producers can write to the same topic.
-    fn dead_letters(&self, status: &Status, logs: &Logs) -> Option<u64> {
+    pub(super) fn dead_letters(&self, status: &Status, logs: &Logs) -> Option<u64> {
         let (positions, progress) = self.redrive_positions(status)?;
         let waiting = |position: (Partition, i64)| {
             let log = logs.get(&position)?;
@@ -231,7 +243,7 @@ impl RequestContext {
         let Totals { delivered, accepted, released, expired, dead_lettered, dropped, removed } =
             status.totals;
         let holder = |Holder { receiver, records, held_ms }| v1::QueueHolder { receiver, records, held_ms };
-        v1::QueueDescription {
+        let description = v1::QueueDescription {
             queue: Some(self.shown_queue(&status.name, &status.definition)),
             coordinator: self.queue_coordinator(&status.name).map_or(0, |node| node.0),
             lag: partitions.iter().map(|partition| partition.lag).sum(),
@@ -249,8 +261,12 @@ impl RequestContext {
             receivers: status.holders.iter().cloned().map(holder).collect(),
             findings: Vec::new(),
             dead_letters: self.dead_letters(status, logs),
+            dead_letters_expire_ms: self.dead_letters_expire_ms(status, logs),
+            dead_letters_expired: self.dead_letters_expired(status, logs),
             push_host: push_host(&status.definition).unwrap_or_default(),
             owner_problem: self.owner_problem(&status.name, &status.definition).unwrap_or_default(),
-        }
+            forwarding: None,
+        };
+        self.with_forwarding(description, status, logs)
     }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::chunks::{Chunk, Found, Read};
+use super::forward::Holds;
 use super::limits::{
     ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, SKIPPED_MS, UNREADABLE_MS,
 };
@@ -45,7 +46,17 @@ impl Feeders {
         let (context, queue, filter) = (context.clone(), queue.to_owned(), Filter::All(Vec::new()));
         let (definition, skipped) = Default::default();
         tokio::spawn(
-            Feeder { context, queue, definition, filter, turn: 0, skipped, skipped_due_ms: 0 }.run(),
+            Feeder {
+                context,
+                queue,
+                definition,
+                filter,
+                turn: 0,
+                skipped,
+                skipped_due_ms: 0,
+                holds: Holds::default(),
+            }
+            .run(),
         );
     }
 
@@ -75,6 +86,7 @@ struct Feeder {
     turn: usize,
     skipped: Skipped,
     skipped_due_ms: u64,
+    holds: Holds,
 }
 
 impl Feeder {
@@ -102,6 +114,7 @@ impl Feeder {
         }
         let mut wanted = demand.scans.clone();
         wanted.rotate_left(self.turn % demand.scans.len().max(1));
+        let hold = self.remove_held(&mut wanted);
         let mut found = self.context.probe_chunks(&self.definition.rules, &self.reads(&wanted)).await;
         self.note_error(&wanted, &found);
         if !has_chunks(&found) {
@@ -114,6 +127,7 @@ impl Feeder {
                 changed = self.demand(demand.clone()) => return changed.map(drop),
                 () = sleep(Duration::from_millis(due_in_ms)), if !self.skipped.is_empty() => Vec::new(),
                 () = sleep(Duration::from_millis(UNREADABLE_MS.into())), if has_failed => return Ok(()),
+                () = sleep(hold.unwrap_or_default()), if hold.is_some() => return Ok(()),
             };
         }
         let (mut scans, now_ms) = (self.scans(&wanted, &found).await, self.context.clock.now().mono_ms);
@@ -126,6 +140,15 @@ impl Feeder {
         self.skipped_due_ms = now_ms + SKIPPED_MS;
         let admit = Request::new(&self.queue, Action::Admit(Admit { mark: demand.mark, scans }));
         self.context.coordinate_here(Request { revision: demand.revision, ..admit }).await.map(drop)
+    }
+
+    /// Leaves out the rungs that still hold their next record. Returns the time until the first of these holds ends.
+    fn remove_held(&self, wanted: &mut Vec<WantedScan>) -> Option<Duration> {
+        let now_ms = self.context.clock.now().wall_ms;
+        let remaining = |it: &WantedScan| self.holds.remaining(it.partition, self.skipped.next(it), now_ms);
+        let shortest = wanted.iter().filter_map(remaining).min();
+        wanted.retain(|it| remaining(it).is_none());
+        shortest
     }
 
     fn reads(&self, wanted: &[WantedScan]) -> Vec<Read> {
@@ -151,10 +174,17 @@ impl Feeder {
             context: &self.context,
             definition: &self.definition,
         };
+        let waiting = self.definition.waiting_topic(&self.queue);
         for ((wanted, found), read) in wanted.iter().zip(found).zip(self.reads(wanted)) {
             if let (Some(chunk), 1..) = (scannable(found), left) {
-                let scan =
-                    scanner.scan(read.partition, read.from, chunk, left.min(wanted.records as usize)).await;
+                let records_max = left.min(wanted.records as usize);
+                let scan = match Some(read.partition.topic) == waiting {
+                    true => self.holds.scan(read, chunk, records_max, self.context.clock.now().wall_ms),
+                    false => scanner.scan(read.partition, read.from, chunk, records_max).await,
+                };
+                if scan.to == scan.from {
+                    continue;
+                }
                 left -= scan.steps.len();
                 scans.extend(self.skipped.merge(wanted, scan));
                 self.turn = self.turn.wrapping_add(1);

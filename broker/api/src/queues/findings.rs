@@ -83,8 +83,11 @@ pub(super) fn findings(
                        earlier ones are finished.";
         findings.push(finding("full", status.counts.ready == 0, message.to_owned()));
     }
-    findings.extend((!is_waiting).then(|| activity(status, description.lag)));
-    findings.extend(oldest_record(status).filter(|_| sees_all));
+    findings.extend(super::forward::findings(status, description));
+    if description.forwarding.is_none() {
+        findings.extend((!is_waiting).then(|| activity(status, description.lag)));
+        findings.extend(oldest_record(status).filter(|_| sees_all));
+    }
     findings.extend(counts(status));
     if !status.inexact.is_empty() {
         let message = format!(

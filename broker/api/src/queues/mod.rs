@@ -6,12 +6,15 @@ mod admin;
 mod backlogs;
 mod chunks;
 mod coordinator;
+mod dead_letter_expiry;
 mod dead_letter_validation;
 pub(crate) mod dead_letters;
 mod describe;
 mod feeder;
 mod findings;
+pub(crate) mod forward;
 pub(crate) mod health;
+mod input_marks;
 mod limits;
 mod owner;
 mod pages;
@@ -24,6 +27,7 @@ mod scanner;
 mod settle;
 mod shared_reads;
 mod skipped;
+mod unmatched_filter;
 
 use std::collections::BTreeMap;
 
@@ -51,6 +55,7 @@ pub(crate) struct QueueMemory {
     fetches: shared_reads::Fetches,
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,
+    forwarders: forward::Forwarders,
     movers: dead_letters::Movers,
     reasons: reasons::Reasons,
     redrives: redrive::Redrives,

@@ -1,9 +1,10 @@
-//! The owner of a queue: the caller with whose permissions the broker writes dead letters and pushes records.
+//! The owner of a queue: the caller with whose permissions the broker writes dead letters, and pushes or forwards records.
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right, UserId};
 use caudal_broker_queues::Definition;
 use caudal_broker_queues::settings::keys;
+use caudal_proto::delay::FORWARD_TO;
 use caudal_proto::v1;
 
 use crate::access::Needs;
@@ -30,7 +31,11 @@ const NOBODY_ID: UserId = UserId(u64::MAX);
 
 /// Whether a request says where records go, which makes its caller the owner.
 pub(super) fn sets_destination(request: &v1::AlterQueueRequest) -> bool {
-    let destinations = [request.set.get(keys::DEAD_LETTER_TOPIC), request.annotations.get(PUSH_ENDPOINT)];
+    let destinations = [
+        request.set.get(keys::DEAD_LETTER_TOPIC),
+        request.set.get(FORWARD_TO),
+        request.annotations.get(PUSH_ENDPOINT),
+    ];
     destinations.into_iter().flatten().any(|destination| !destination.is_empty())
 }
 
@@ -122,9 +127,10 @@ impl RequestContext {
         if !pushes && target.is_empty() {
             return None;
         }
+        let forwards = definition.forward_to().is_some();
         let reads = |owner: &RequestContext| {
             definition.topics.iter().all(|topic| owner.may(Right::topic(Operation::Read, &topic.name)))
-                && (!pushes || owner.may(Right::group(Operation::Read, name)))
+                && (!(pushes || forwards) || owner.may(Right::group(Operation::Read, name)))
         };
         let user = self.owner_name(&definition.owner);
         let (why, stops_pushes) = match self.for_queues().as_owner(definition) {
@@ -133,9 +139,19 @@ impl RequestContext {
             Ok(owner) if !target.is_empty() && !owner.may(Right::topic(Operation::Write, target)) => {
                 (format!("{user:?} may not write to the dead letter topic"), false)
             }
+            Ok(owner) if !owner.may_forward(name, definition) => (
+                format!("{user:?} needs write on the target, and write and delete on the waiting topic"),
+                false,
+            ),
             Ok(_) => return None,
         };
-        let stopped = if stops_pushes { "push records" } else { "write dead letters" };
+        let stopped = if forwards {
+            "forward records"
+        } else if stops_pushes {
+            "push records"
+        } else {
+            "write dead letters"
+        };
         Some(format!(
             "The queue cannot {stopped}, because its owner {why}. If the destination is still right, set an owner that has \
              the permissions with `caudal queue alter --owner`."

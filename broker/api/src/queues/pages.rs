@@ -74,7 +74,7 @@ impl RequestContext {
         })
     }
 
-    async fn select(&self, home: i32, selection: Selection) -> Result<(i32, Response), Failed> {
+    pub(super) async fn select(&self, home: i32, selection: Selection) -> Result<(i32, Response), Failed> {
         let response = timeout(DESCRIBE_WAIT, self.at_coordinator(request(home, selection))).await;
         match response.map_err(|_| Refusal::LeaderNotReady)? {
             // An older release has no queues.

@@ -19,7 +19,7 @@ use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topics::{locate, topic_id_bytes};
 use crate::{Boxed, RequestContext};
 
-const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
+pub(super) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
 pub(super) fn topic_of(partition: Partition) -> Option<v1::TopicRef> {
     Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(partition.topic.into()))) })
@@ -57,11 +57,16 @@ impl RequestContext {
                 if !matches!(&to, To::Offsets(named) if !named.offsets.is_empty()) {
                     self.check_reader(definition.topics.iter())?;
                 }
-                let topics = self.live_topics(definition);
+                let mut topics = self.live_topics(definition);
                 if topics.len()
                     < definition.topics.iter().filter(|topic| !self.is_deleted(topic.id.into())).count()
                 {
                     return Err(Refusal::LeaderNotReady.into());
+                }
+                // Rewinding the rungs of a forwarding queue would repeat a record once for each of its copies.
+                if !matches!(to, To::Offsets(_)) && to != To::Anchor(SeekAnchor::End.into()) {
+                    let waiting = definition.waiting_topic(name);
+                    topics.retain(|topic| Some(topic.id.into()) != waiting);
                 }
                 let positions = self.positions(definition, &topics, &to, false).await?;
                 let before: BTreeMap<_, _> =
@@ -92,6 +97,7 @@ impl RequestContext {
     /// They are looked up before the queue is created, so that it misses no record that is produced afterwards.
     pub(super) async fn start_positions(
         &self,
+        name: &str,
         definition: &Definition,
         topics: &[Arc<Topic>],
         start: Option<&v1::QueuePosition>,
@@ -101,13 +107,15 @@ impl RequestContext {
             Start::Latest => To::Anchor(SeekAnchor::End.into()),
             Start::MsAgo(ms) => To::TimestampMs(self.clock.now().wall_ms.saturating_sub(ms)),
         };
-        self.positions(
-            definition,
-            topics,
-            start.and_then(|start| start.to.as_ref()).unwrap_or(&default),
-            true,
-        )
-        .await
+        let to = start.and_then(|start| start.to.as_ref()).unwrap_or(&default);
+        // Unless a restore gives offsets, the records in a waiting topic are those of a deleted queue.
+        let waiting = definition.waiting_topic(name).filter(|_| !matches!(to, To::Offsets(_)));
+        let (rungs, inputs): (Vec<_>, Vec<_>) =
+            topics.iter().cloned().partition(|topic| Some(topic.id.into()) == waiting);
+        let mut positions = self.positions(definition, &inputs, to, true).await?;
+        positions
+            .extend(self.positions(definition, &rungs, &To::Anchor(SeekAnchor::End.into()), true).await?);
+        Ok(positions)
     }
 
     /// With `all`, partitions that `to` does not name get their log start.

@@ -15,6 +15,7 @@ use caudal_proto::v1;
 use tokio::time::sleep;
 
 use super::coordinator::{Cleanup, nonce};
+use super::forward::check_receiver;
 use super::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARTITIONS_MAX, UNREADABLE_MS};
 use super::positions::topic_name;
 use super::reading::Reading;
@@ -67,6 +68,7 @@ impl RequestContext {
             // Only the current definition may lead to a rejection.
             let is_readable = |it: &Arc<Definition>| {
                 it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
+                    && check_receiver(it, &request.receiver).is_ok()
             };
             let mut definition = match definitions.get(name).filter(is_readable) {
                 Some(known) => known,
@@ -131,6 +133,7 @@ impl RequestContext {
         definition: &Definition,
         deadline_ms: u64,
     ) -> Result<Lease, Refusal> {
+        check_receiver(definition, &request.receiver)?;
         let now_ms = self.clock.now().mono_ms;
         let excluded = self.queues.unreadable.at(&request.queue, now_ms);
         let wait_ms = deadline_ms.saturating_sub(now_ms) as u32;

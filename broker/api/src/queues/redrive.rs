@@ -1,4 +1,4 @@
-//! Redrives dead letters for a caller who has no SDK, with that caller's permissions.
+//! Redrives or discards dead letters for a caller who has no SDK, with that caller's permissions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -39,6 +39,8 @@ pub struct RedriveRequest {
     /// The id of the dead letter topic that `letters` refers to.
     pub topic_id: Bytes,
     pub letters: Letters,
+    /// Marks the letters as done without producing them.
+    pub discards: bool,
     pub with_unverified: bool,
     pub validate_only: bool,
     /// After this time, the redrive stores its progress and returns.
@@ -139,19 +141,23 @@ impl RequestContext {
         }
         let deadline_ms = self.clock.now().mono_ms + request.time_limit_ms;
         let calls = Calls { context: self.clone(), queue: queue.name, topics, deadline_ms };
-        redrive::run(&calls, plan, request.letters.clone()).await
+        match request.discards {
+            true => redrive::discard(&calls, plan, request.letters.clone()).await,
+            false => redrive::run(&calls, plan, request.letters.clone()).await,
+        }
     }
 }
 
-/// `None` if nothing was produced. Each change of the progress is an event of its own.
+/// `None` if no letter was affected. Each change of the progress is an event of its own.
 fn audit_event(request: &RedriveRequest, counts: &Counts) -> Option<String> {
     let letters = match request.letters {
         Letters::One { partition, offset } => format!("letter {partition}@{offset}"),
         Letters::Before(_) => format!("{} letters", counts.records),
     };
     let unverified = if request.with_unverified { ", including unverified ones" } else { "" };
+    let action = if request.discards { "discarded" } else { "retried" };
     (counts.records > 0)
-        .then(|| format!("retried dead letters of queue {:?}: {letters}{unverified}", request.queue))
+        .then(|| format!("{action} dead letters of queue {:?}: {letters}{unverified}", request.queue))
 }
 
 struct Calls {

@@ -56,15 +56,9 @@ impl Scanner<'_> {
         records_max: usize,
         marks: &mut OldMarks,
     ) -> Scan {
-        let records = chunk.batches(from).iter().flat_map(|batch| {
-            let readable = batch.records.iter().flat_map(|records| records.records(from));
-            // A malformed batch counts as one record, which is rejected when it is leased.
-            let malformed = batch.records.is_none().then_some((batch.last, None));
-            readable.map(|record| (record.offset, Some(record))).chain(malformed)
-        });
         let mut scan = Scan { partition, from, to, removed: chunk.removed, ..Scan::default() };
         let mut before = from;
-        for (seen, (offset, record)) in records.enumerate() {
+        for (seen, (offset, record)) in chunk.records(from).enumerate() {
             if scan.steps.len() == records_max || seen == SCAN_RECORDS_MAX || offset >= to {
                 scan.to = offset;
                 break;

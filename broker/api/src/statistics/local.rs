@@ -55,6 +55,9 @@ fn response(
         response.topics.extend((!request.topics).then_some(statistics));
         response.partitions = partitions;
     }
+    if request.webhooks {
+        response.webhooks = context.webhook_statistics();
+    }
     if request.lags {
         response.lags = lags(context, &request.topic);
     }

@@ -69,6 +69,7 @@ fn merge(
         all.topics.extend(share.topics);
         all.lags.extend(share.lags);
         all.partitions.extend(share.partitions);
+        all.webhooks.extend(share.webhooks);
         all.missing.extend(share.missing);
         history::merge(&mut all.topic_history, share.topic_history);
         history::merge(&mut all.group_history, share.group_history);
@@ -76,6 +77,7 @@ fn merge(
     all.brokers.sort_by_key(|broker| broker.node_id);
     all.brokers.iter().for_each(|broker| history::merge(&mut all.cluster_history, broker.history.clone()));
     all.missing.sort_by_key(|broker| broker.node_id);
+    all.webhooks.sort_by_cached_key(|share| (share.endpoint.clone(), share.topic.clone(), share.node_id));
     all.topics.sort_by(|one, other| one.name.cmp(&other.name));
     all.topics.dedup_by(|share, sum| (share.name == sum.name).then(|| add(sum, share)).is_some());
     // During an election, two brokers may report the same partition or group.

@@ -1,4 +1,4 @@
-//! Retries one dead letter of a queue, or all of them.
+//! Retries or discards one dead letter of a queue, or all of them.
 
 use caudal_broker_api::queues::{DeadLetterTopic, RedriveRequest};
 use caudal_broker_api::topics::topic_id_bytes;
@@ -6,26 +6,74 @@ use caudal_proto::redrive::{Counts, Letters};
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use maud::{Markup, html};
+use tokio::time::timeout;
 
 use super::queue::change;
-use super::{Command, Effect};
+use super::{Change, Command, Effect};
 use crate::call::Call;
 use crate::limits::{READ_PATIENCE, REDRIVE_MS, SCAN_MS};
+use crate::pages::dead_letters;
 use crate::reply::{Failure, Outcome};
 use crate::scan::Cursor;
 use crate::url::{Url, hex};
-use crate::view::text::plural;
-use crate::view::widgets::{Tone, notice};
+use crate::view::layout::Page;
+use crate::view::text::{plural, visible};
+use crate::view::widgets::{Tone, message, notice};
 
-pub(crate) async fn handle(call: &Call) -> Outcome {
+pub(crate) async fn retry(call: &Call) -> Outcome {
+    handle(call, false).await
+}
+
+/// It has its own address, because a broker of an older release would ignore a parameter, and retry the letters.
+pub(crate) async fn discard(call: &Call) -> Outcome {
+    handle(call, true).await
+}
+
+async fn handle(call: &Call, discards: bool) -> Outcome {
     let name = call.parameters.text("id");
-    let without =
-        || Failure::invalid(format!("queue {name} has no dead letter topic, so there is nothing to retry"));
+    let without = || Failure::invalid(format!("queue {name} has no dead letter topic"));
     let target = call.context.dead_letter_topic(name).await?.ok_or_else(without)?;
     let selection = select(call, &target).await?;
-    let mut change = change(call, "Retry", "/redrive", None);
-    change.parents.push(("Dead letters".to_owned(), call.options.queue_url(name, "/dead-letters")));
-    change.respond(|validate_only| run(call, &target, &selection, validate_only)).await
+    let mut change = match discards {
+        true => change(call, "Discard", "/discard", None),
+        false => change(call, "Retry", "/redrive", None),
+    };
+    change.parents.push(("Dead letters".to_owned(), list_url(call)));
+    let run = |validate_only| run(call, &target, &selection, discards, validate_only);
+    let is_one =
+        matches!(selection.letters, Letters::One { .. }) && call.parameters.get("topic_id").is_some();
+    if is_one && call.is_post && call.parameters.text("step") == "apply" {
+        return Ok(above_list(&change, run(false).await).await.into());
+    }
+    change.respond(run).await
+}
+
+/// The page of the list from which the user came.
+fn list_url(call: &Call) -> Url {
+    call.options.queue_url(call.parameters.text("id"), "/dead-letters").keeping(&call.parameters, &["cursor"])
+}
+
+/// Shows the result for one letter above the remaining ones, so that the user can go on to the next.
+async fn above_list(change: &Change<'_>, result: Result<Effect, Failure>) -> Page {
+    // The result must be shown even if the list cannot be read.
+    let list = timeout(READ_PATIENCE, dead_letters::list(change.call)).await.ok().and_then(Result::ok);
+    let back =
+        html! { div.buttons data-done { a.button href=(list_url(change.call)) { "Back to dead letters" } } };
+    let page = match list {
+        Some(list) => Page { body: html! { (list.body) div hidden { (back) } }, ..list },
+        None => change.page(None, back),
+    };
+    let body = html! {
+        @match &result {
+            Ok(effect) => {
+                (notice(if effect.is_partial { Tone::Bad } else { Tone::Good }, visible(&effect.did)))
+                (effect.details)
+            }
+            Err(failure) => (message(Tone::Bad, &failure.message)),
+        }
+        (page.body)
+    };
+    Page { status: result.err().map_or(page.status, |failure| failure.status), body, ..page }
 }
 
 /// The letters of a request, and the parameter that keeps them the same if the request is repeated.
@@ -81,14 +129,16 @@ async fn run(
     call: &Call,
     target: &DeadLetterTopic,
     selection: &Selection,
+    discards: bool,
     validate_only: bool,
 ) -> Result<Effect, Failure> {
     let name = &target.queue.name;
-    let with_unverified = call.parameters.get("unverified").is_some();
+    let with_unverified = !discards && call.parameters.get("unverified").is_some();
     let request = RedriveRequest {
         queue: name.clone(),
         topic_id: topic_id_bytes(target.topic.id),
         letters: selection.letters.clone(),
+        discards,
         with_unverified,
         validate_only,
         time_limit_ms: if validate_only { SCAN_MS } else { REDRIVE_MS },
@@ -98,11 +148,16 @@ async fn run(
     drop(turn);
 
     let url = |page| call.options.queue_url(name, page);
-    let same_letters = url("/redrive").keeping(&call.parameters, &["partition", "offset"]);
+    let same_letters = url(if discards { "/discard" } else { "/redrive" })
+        .keeping(&call.parameters, &["partition", "offset"]);
     let same_letters = same_letters.with(selection.pin.0, &selection.pin.1);
-    let mut command = Command::new("queue redrive");
+    let mut command = Command::new(if discards { "queue discard" } else { "queue redrive" });
     if let Letters::One { partition, offset } = selection.letters {
         command = command.option("--letter", format!("{partition}@{offset}"));
+    }
+    let discards_all = discards && matches!(selection.letters, Letters::Before(_));
+    if discards_all {
+        command = command.flag("--all");
     }
     if with_unverified {
         command = command.flag("--unverified");
@@ -111,9 +166,13 @@ async fn run(
     if counts.is_incomplete {
         next.insert(0, ("Continue", same_letters.clone().keeping(&call.parameters, &["unverified"])));
     }
-    let (will, did) = sentences(name, &counts);
+    let (will, did) = match discards {
+        true => discard_sentences(name, &counts, discards_all && !target.progress.unverified.is_empty()),
+        false => sentences(name, &counts),
+    };
     Ok(Effect {
         details: warnings(&counts, with_unverified, same_letters),
+        confirm: discards_all.then(|| name.clone()),
         pinned: vec![selection.pin.clone()],
         next,
         is_partial: counts.is_incomplete || counts.invalid + counts.unverified > 0,
@@ -124,7 +183,7 @@ async fn run(
 /// The sentences for the preview and for the result.
 fn sentences(queue: &str, counts: &Counts) -> (String, String) {
     if *counts == Counts::default() {
-        let why = "the selected dead letters have already been retried, or there are none";
+        let why = "the selected dead letters have already been retried or discarded, or there are none";
         return (format!("This does nothing, because {why}."), format!("Nothing was done, because {why}."));
     }
     let letters = format!("{} of queue {queue}", plural(counts.records, "dead letter"));
@@ -135,6 +194,22 @@ fn sentences(queue: &str, counts: &Counts) -> (String, String) {
             format!("Retried {letters}, and stopped at the time limit. Continue, or run the command."),
         ),
         false => (format!("This retries {letters}. {effect}"), format!("Retried {letters}.")),
+    }
+}
+
+fn discard_sentences(queue: &str, counts: &Counts, with_skipped: bool) -> (String, String) {
+    if *counts == Counts::default() && !with_skipped {
+        return sentences(queue, counts);
+    }
+    let skipped = if with_skipped { ", and the unverified ones that a retry has skipped" } else { "" };
+    let letters = format!("{} of queue {queue}{skipped}", plural(counts.records, "dead letter"));
+    let effect = "A discarded letter cannot be retried. Its record stays in the dead letter topic.";
+    match counts.is_incomplete {
+        true => (
+            format!("This discards at least {letters}. {effect}"),
+            format!("Discarded {letters}, and stopped at the time limit. Continue, or run the command."),
+        ),
+        false => (format!("This discards {letters}. {effect}"), format!("Discarded {letters}.")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The dead letters of a queue that have not been redriven, and what a record's own page says about a dead letter.
+//! The dead letters of a queue that have not been redriven or discarded, and what a record's own page says about a dead letter.
 
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::queues::DeadLetterTopic;
@@ -21,14 +21,22 @@ use crate::url::{Url, hex};
 use crate::view::key::key_line;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{numeric, table, text};
-use crate::view::text::{count, known, plural, sentence, time, visible};
+use crate::view::text::{count, plural, sentence, time, visible};
 use crate::view::value::{Value, null};
 use crate::view::widgets::{Tone, command, empty, name_link, notice};
 
 /// The characters of a reason that are shown. The broker writes at most 512 bytes, but a client can write any header.
 const REASON_CHARS: usize = 512;
 
+/// The headers that name the type of an event: that of signed webhooks, those of `CloudEvents`, and common conventions.
+const TYPE_HEADERS: [&str; 7] =
+    ["webhook_type", "ce_type", "ce-type", "event_type", "event-type", "eventType", "type"];
+
 pub(crate) async fn page(call: &Call) -> Outcome {
+    Ok(list(call).await?.into())
+}
+
+pub(crate) async fn list(call: &Call) -> Result<Page, Failure> {
     let name = call.parameters.text("id");
     let url = |page| call.options.queue_url(name, page);
     let parents = vec![("Queues".to_owned(), call.options.url("/queues")), (name.to_owned(), url(""))];
@@ -36,7 +44,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         let alter = Command::new("queue alter").option("--dead-letter-topic", "failed").on(name);
         let advice = html! { p { "With one, the queue keeps the records that its workers cannot handle." } (command(&alter)) };
         let body = empty("This queue has no dead letter topic", advice);
-        return Ok(Page { parents, ..Page::new(Section::Queues, "Dead letters", body) }.into());
+        return Ok(Page { parents, ..Page::new(Section::Queues, "Dead letters", body) });
     };
     let topic = letters.topic.name.to_string();
     let found = query(call, &letters)?.run(call, &topic).await?;
@@ -62,11 +70,15 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     };
     let actions = html! {
         a.button href=(call.options.topic_url(&topic, "")) { "Open the topic" }
-        @if offers_retry(call, &letters) && (!found.records.is_empty() || found.remaining() > 0) {
+        @let has_letters = !found.records.is_empty() || found.remaining() > 0;
+        @if offers_discard(call, &letters) && (has_letters || !letters.progress.unverified.is_empty()) {
+            a.button.danger href=(url("/discard")) { "Discard all" }
+        }
+        @if offers_retry(call, &letters) && has_letters {
             a.button.primary href=(url("/redrive")) { "Retry all" }
         }
     };
-    Ok(Page { parents, actions, ..Page::new(Section::Queues, "Dead letters", body) }.into())
+    Ok(Page { parents, actions, ..Page::new(Section::Queues, "Dead letters", body) })
 }
 
 /// The oldest pending letters. The first page begins where a redrive would.
@@ -81,9 +93,13 @@ fn query(call: &Call, letters: &DeadLetterTopic) -> Result<Query, Failure> {
     })
 }
 
-fn offers_retry(call: &Call, letters: &DeadLetterTopic) -> bool {
+fn offers_discard(call: &Call, letters: &DeadLetterTopic) -> bool {
     call.offers(Right::group(Operation::AlterConfigs, &letters.queue.name))
         && call.offers(Right::topic(Operation::Write, &letters.topic.name))
+}
+
+fn offers_retry(call: &Call, letters: &DeadLetterTopic) -> bool {
+    offers_discard(call, letters)
         && letters
             .queue
             .topics
@@ -111,15 +127,7 @@ fn omissions(call: &Call, letters: &DeadLetterTopic) -> Markup {
 }
 
 fn letter_table(call: &Call, letters: &DeadLetterTopic, found: &Found) -> Markup {
-    let columns = [
-        text("Time (UTC)").wide(),
-        text("Letter"),
-        text("Key"),
-        text("Value").wide(),
-        numeric("Attempts"),
-        text("Reason"),
-        numeric("Action"),
-    ];
+    let columns = [text("Letter"), text("Job"), text("Reason"), numeric("Actions")];
     let records = found.records.iter().zip(&found.decoded);
     let rows = records.map(|((partition, record), decoded)| row(call, letters, *partition, record, decoded));
     table("Dead letters", columns, rows)
@@ -131,26 +139,50 @@ fn row(
     partition: i32,
     record: &Record,
     [key, value]: &[Decoded; 2],
-) -> [Markup; 7] {
+) -> [Markup; 4] {
     let position = format!("{partition}@{}", record.offset);
     let permalink = call.options.record_url(&letters.topic.name, "/record", partition, record.offset);
     let attempts = letter_header(record, "delivery.count").and_then(|text| text.parse::<u32>().ok());
+    let url = |page| {
+        letter_url(call, letters, page, partition, record.offset).keeping(&call.parameters, &["cursor"])
+    };
     [
-        time(record.timestamp),
-        html! { a href=(permalink) { (position) } },
-        shown(key, record.key.as_deref()).map_or_else(null, |key| key_line(key, None)),
-        shown(value, record.value.as_deref())
-            .map_or_else(null, |value| Value::new(value, PREVIEW_BYTES).line(None)),
-        known(attempts.map(count)),
-        reason(record),
+        html! { a href=(permalink) { (position) } div.hint { (time(record.timestamp)) } },
         html! {
-            @if offers_retry(call, letters) {
-                form method="post" action=(retry_url(call, letters, partition, record.offset)) {
-                    button.small name="step" value="apply" aria-label={ "Retry " (position) } { "Retry" }
+            div.event {
+                (event_type(record))
+                @if let Some(key) = shown(key, record.key.as_deref()) { span.key title="Key" { (key_line(key, None)) } }
+            }
+            @match shown(value, record.value.as_deref()).map(|value| Value::new(value, PREVIEW_BYTES)) {
+                Some(value) => details { summary { (value.line(None)) } div.code { (value.block()) } },
+                None => (null()),
+            }
+        },
+        html! { (reason(record)) @if let Some(attempts) = attempts { div.hint { (plural(attempts, "attempt")) } } },
+        html! {
+            form method="post" action=(url("/redrive")) {
+                @if offers_retry(call, letters) {
+                    button.small name="step" value="apply" aria-label={ "Retry " (position) } { "Retry" } " "
+                }
+                @if offers_discard(call, letters) {
+                    a.button.small.danger href=(url("/discard")) aria-label={ "Discard " (position) } { "Discard" }
                 }
             }
         },
     ]
+}
+
+/// Nothing if no header names it. GitHub divides its types into actions.
+fn event_type(record: &Record) -> Markup {
+    let header = |name: &str| {
+        let (_, value) = record.headers.iter().find(|(key, _)| key.eq_ignore_ascii_case(name.as_bytes()))?;
+        Some(Value::new(&value?, PREVIEW_BYTES).line(None))
+    };
+    html! {
+        @if let Some(event) = TYPE_HEADERS.into_iter().find_map(header) {
+            b.name title="Event type" { (event) @if let Some(action) = header("webhook_action") { " · " (action) } }
+        }
+    }
 }
 
 /// The worker's reason, or else the broker's.
@@ -162,8 +194,8 @@ fn reason(record: &Record) -> Markup {
     }
 }
 
-fn retry_url(call: &Call, letters: &DeadLetterTopic, partition: i32, offset: i64) -> Url {
-    let url = call.options.queue_url(&letters.queue.name, "/redrive");
+fn letter_url(call: &Call, letters: &DeadLetterTopic, page: &str, partition: i32, offset: i64) -> Url {
+    let url = call.options.queue_url(&letters.queue.name, page);
     url.with("partition", partition)
         .with("offset", offset)
         .with("topic_id", hex(&topic_id_bytes(letters.topic.id)))
@@ -194,11 +226,13 @@ pub(super) async fn details(call: &Call, partition: i32, record: &Record) -> Opt
     let content = html! {
         "This record is a dead letter of queue " (name_link(&queue, call.options.queue_url(&queue, "/dead-letters"))) ". "
         @if letters.progress.is_pending(partition, record.offset) { (reason(record)) }
-        @else { "It has already been retried, or a retry has skipped it." }
+        @else { "It has already been retried or discarded, or a retry has skipped it." }
     };
     let action = html! {
-        @if letters.progress.may_be_retried(partition, record.offset) && offers_retry(call, &letters) {
-            a.button.primary href=(retry_url(call, &letters, partition, record.offset)) { "Retry" }
+        @if letters.progress.may_be_retried(partition, record.offset) {
+            @let url = |page| letter_url(call, &letters, page, partition, record.offset);
+            @if offers_discard(call, &letters) { a.button.danger href=(url("/discard")) { "Discard" } }
+            @if offers_retry(call, &letters) { a.button.primary href=(url("/redrive")) { "Retry" } }
         }
     };
     Some(LetterDetails { notice: notice(Tone::Neutral, content), action })

@@ -1,4 +1,4 @@
-//! The overview: problems, brokers, charts, and the topics and groups that stand out.
+//! The overview: problems, failed jobs, brokers, charts, and the topics and groups that stand out.
 
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::groups::{GroupQuery, ListedGroup};
@@ -7,7 +7,7 @@ use caudal_display::size::show_size;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
-use super::{addresses, balancer, groups, problems, topics};
+use super::{addresses, balancer, groups, jobs, problems, topics};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::view::chart::{self, Unit, chart};
@@ -26,8 +26,14 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let by_lag = GroupQuery { by_lag: true, limit: TOP, ..GroupQuery::default() };
     let problems = async { Some(problems::find(call, cluster.as_ref()?).await) };
     let balancer = async { balancer::section(call, cluster.as_ref()?).await };
-    let (statistics, groups, problems, balancer) =
-        tokio::join!(call.context.statistics(request), call.context.group_page(&by_lag), problems, balancer);
+    let queues = call.context.list_queues(v1::ListQueuesRequest { with_lag: true });
+    let (statistics, groups, problems, balancer, queues) = tokio::join!(
+        call.context.statistics(request),
+        call.context.group_page(&by_lag),
+        problems,
+        balancer,
+        queues
+    );
     let (statistics, groups) = (statistics?, groups.ok());
     let all_topics = call.topics(Operation::Describe).list_topics(false).topics;
     let partitions: i64 = all_topics.iter().map(|topic| i64::from(topic.partitions)).sum();
@@ -44,6 +50,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
                 code { "describe" } " permission on the cluster."
             })),
         }
+        @if let Ok(queues) = &queues { (jobs::failures(call, queues)) }
         (figures(&[
             ("Brokers", &known(brokers)),
             ("Topics", &count(all_topics.len())),

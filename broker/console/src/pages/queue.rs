@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::queues::{keys, setting};
 use caudal_display::duration::show_duration;
+use caudal_proto::delay::waiting_topic;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
+use super::jobs;
 use super::queues::badges;
 use super::settings::setting_value;
 use crate::call::Call;
@@ -16,59 +17,70 @@ use crate::reply::Outcome;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
 use crate::view::text::{count, known, plural, prose, visible};
-use crate::view::widgets::{Tone, badge, card, figures, name_link, notice};
+use crate::view::widgets::{Tone, badge, card, name_link, notice};
 
 pub(crate) async fn page(call: &Call) -> Outcome {
     let (name, paging) = (call.parameters.text("id"), Paging::parse(&call.parameters)?);
     let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
     let description = call.context.describe_queue(request).await?;
-    let (queue, partitions) = (description.queue.unwrap_or_default(), &description.partitions);
-    let (counts, totals) = (description.counts.unwrap_or_default(), description.totals.unwrap_or_default());
+    let queue = description.queue.clone().unwrap_or_default();
+    let forwards = description.forwarding.is_some();
+    // The jobs that wait for their time are not lag.
+    let mut partitions = description.partitions.clone();
+    partitions.retain(|partition| !forwards || partition.topic != waiting_topic(name));
     let url = |page| call.options.queue_url(name, page);
     let body = html! {
+        (jobs::headline(call, &queue, &description))
         @for finding in &description.findings { (notice(tone(finding), prose(&finding.message))) }
-        (figures(&[
-            ("Lag", &known(description.lag.map(count))),
-            ("Ready", &count(counts.ready)),
-            ("Leased", &count(counts.leased)),
-            ("Delayed", &count(counts.delayed)),
-            ("Dead", &count(counts.dead)),
-            ("Parked keys", &count(counts.parked_keys)),
-            ("Coordinator", &format!("Broker {}", description.coordinator)),
-        ]))
-        (figures(&[
-            ("Delivered", &count(totals.delivered)),
-            ("Accepted", &count(totals.accepted)),
-            ("Released", &count(totals.released)),
-            ("Expired", &count(totals.expired)),
-            ("Dead-lettered", &count(totals.dead_lettered)),
-            ("Dropped", &count(totals.dropped)),
-            ("Removed", &count(totals.removed)),
-        ]))
-        (figures(&[
-            ("Owner", &html! { (visible(&queue.owner)) }),
-            ("Pushes to", &known((!description.push_host.is_empty()).then(|| html! { (visible(&description.push_host)) }))),
-        ]))
-        (card("Receivers", html! {}, receiver_table(&description.receivers)))
+        @if !forwards { (card("Receivers", html! {}, receiver_table(&description.receivers))) }
         (card("Partitions", html! {}, html! {
             @if partitions.is_empty() { p.blank { "No partitions to show." } }
-            @else { (partition_table(call, partitions, paging)) (paging.links(partitions.len(), &url(""))) }
+            @else { (partition_table(call, &partitions, paging)) (paging.links(partitions.len(), &url(""))) }
         }))
+        (details(&queue, &description))
         (card("Settings", html! {}, setting_table(&queue)))
     };
-    let dead_letters = setting(&queue, keys::DEAD_LETTER_TOPIC);
     let actions = html! {
-        @if !dead_letters.is_empty() && call.context.may(Right::topic(Operation::Read, dead_letters)) {
-            a.button href=(url("/dead-letters")) { "Dead letters" }
-        }
+        @if let Some(url) = jobs::dead_letters_url(call, &queue) { a.button href=(url) { "Dead letters" } }
         @if call.offers(Right::group(Operation::Read, name)) { a.button href=(url("/seek")) { "Seek" } }
         @if call.offers(Right::group(Operation::Delete, name)) { a.button.danger href=(url("/delete")) { "Delete queue" } }
     };
-    let (parents, badges) = (
-        vec![("Queues".to_owned(), call.options.url("/queues"))],
-        badges(&queue, counts, description.dead_letters),
-    );
+    let parents = vec![("Queues".to_owned(), call.options.url("/queues"))];
+    let badges = badges(&queue, &description);
     Ok(Page { parents, badges, actions, refreshes: true, ..Page::new(Section::Queues, name, body) }.into())
+}
+
+fn details(queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
+    let counts = description.counts.unwrap_or_default();
+    let totals = description.totals.unwrap_or_default();
+    // A forwarding queue counts each move of a waiting job as a delivery.
+    let has_workers = description.forwarding.is_none();
+    let state = html! {
+        dl.facts {
+            dt { "Lag" } dd { (known(description.lag.map(count))) }
+            @if has_workers {
+                dt { "Ready" } dd { (count(counts.ready)) }
+                dt { "Parked keys" } dd { (count(counts.parked_keys)) }
+            }
+            dt { "Coordinator" } dd { "Broker " (description.coordinator) }
+            dt { "Owner" } dd { (visible(&queue.owner)) }
+            @if !description.push_host.is_empty() { dt { "Pushes to" } dd { (visible(&description.push_host)) } }
+        }
+    };
+    let history = html! {
+        dl.facts {
+            @if has_workers {
+                dt { "Delivered" } dd { (count(totals.delivered)) }
+                dt { "Accepted" } dd { (count(totals.accepted)) }
+                dt { "Released" } dd { (count(totals.released)) }
+                dt { "Leases expired" } dd { (count(totals.expired)) }
+            }
+            dt { "Dead-lettered" } dd { (count(totals.dead_lettered)) }
+            dt { "Dropped" } dd { (count(totals.dropped)) }
+            dt { "Removed from the topic unfinished" } dd { (count(totals.removed)) }
+        }
+    };
+    html! { div.halves { (card("Details", html! {}, state)) (card("Since the queue was created", html! {}, history)) } }
 }
 
 fn tone(finding: &v1::QueueFinding) -> Tone {

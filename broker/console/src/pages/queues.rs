@@ -6,6 +6,7 @@ use caudal_proto::v1;
 use maud::{Markup, html};
 
 use super::groups::TOPICS_NAMED;
+use super::jobs;
 use super::topic::Heading;
 use crate::call::Call;
 use crate::changes::Command;
@@ -55,10 +56,10 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
     let columns = [
         text("Queue").sorts(&list, "name", sort),
         text("Topics").wide(),
-        numeric("Lag").sorts(&list, "lag", sort),
-        numeric("Leased"),
-        numeric("Delayed").wide(),
-        numeric("Dead-lettered").wide(),
+        numeric("Waiting"),
+        numeric("Running"),
+        numeric("Failed"),
+        numeric("Lag").wide().sorts(&list, "lag", sort),
     ];
     Ok(html! {
         @if let Some(error) = response.errors.first() {
@@ -87,7 +88,7 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
 fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [Markup; 6] {
     let counts = description.counts.unwrap_or_default();
     [
-        html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, counts, description.dead_letters)) },
+        html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, description)) },
         html! {
             @for v1::QueueTopic { topic, deleted, .. } in queue.topics.iter().take(TOPICS_NAMED) {
                 @if *deleted { span.tag { (topic) " (deleted)" } } @else { a.tag href=(call.options.topic_url(topic, "")) { (topic) } }
@@ -95,17 +96,19 @@ fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [M
             }
             @if queue.topics.len() > TOPICS_NAMED { span.hint { "and " (count(queue.topics.len() - TOPICS_NAMED)) " more" } }
         },
+        known(jobs::waiting(description).map(count)),
+        known(description.forwarding.is_none().then(|| count(counts.leased))),
+        jobs::failed_link(call, queue, description),
         known(description.lag.map(count)),
-        html! { (count(counts.leased)) },
-        html! { (count(counts.delayed)) },
-        known(description.totals.map(|totals| count(totals.dead_lettered))),
     ]
 }
 
-pub(super) fn badges(queue: &v1::Queue, counts: v1::QueueCounts, dead_letters: Option<u64>) -> Markup {
+pub(super) fn badges(queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
     html! {
         @if queue.share_group { " " span.tag { "share group" } }
-        @if counts.dead > 0 { " " (badge(Tone::Warning, &format!("{} dead", count(counts.dead)))) }
-        @if let Some(waiting @ 1..) = dead_letters { " " (badge(Tone::Warning, &plural(waiting, "dead letter"))) }
+        @if let Some(forwarding) = &description.forwarding {
+            " " span.tag { "forwarding" }
+            @if !forwarding.problem.is_empty() { " " (badge(Tone::Bad, "Blocked")) }
+        }
     }
 }

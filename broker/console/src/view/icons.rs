@@ -12,6 +12,7 @@ impl Icon {
     pub(crate) const GROUPS: Icon =
         Icon("M2.5 10H9m0 0V4.5h4M9 10v5.5h4M9 10h4m0-7h4v3h-4zm0 5.5h4v3h-4zm0 5.5h4v3h-4z");
     pub(crate) const QUEUES: Icon = Icon("M3 5v10M6.5 5v10M10 5v10M13 10h4.5M15 7.5l2.5 2.5-2.5 2.5");
+    pub(crate) const WEBHOOKS: Icon = Icon("M2.5 10h10M9 6.5l3.5 3.5L9 13.5M12 3.5h5v13h-5");
     pub(crate) const SCHEMAS: Icon = Icon("M7.5 3.5h-2V8L3 10l2.5 2v4.5h2M12.5 3.5h2V8l2.5 2-2.5 2v4.5h-2");
     pub(crate) const TRANSACTIONS: Icon = Icon("M3.5 7h13L13 3.5M16.5 13h-13L7 16.5");
     pub(crate) const SECURITY: Icon =

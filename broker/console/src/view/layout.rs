@@ -15,17 +15,19 @@ pub(crate) enum Section {
     Topics,
     Groups,
     Queues,
+    Webhooks,
     Schemas,
     Transactions,
     Security,
 }
 
 /// Each section with its label, its path, its icon, and the key that opens it after `g`.
-const SECTIONS: [(Section, &str, &str, Icon, &str); 7] = [
+const SECTIONS: [(Section, &str, &str, Icon, &str); 8] = [
     (Section::Overview, "Overview", "/", Icon::OVERVIEW, "o"),
     (Section::Topics, "Topics", "/topics", Icon::TOPICS, "t"),
     (Section::Groups, "Groups", "/groups", Icon::GROUPS, "g"),
     (Section::Queues, "Queues", "/queues", Icon::QUEUES, "q"),
+    (Section::Webhooks, "Webhooks", "/webhooks", Icon::WEBHOOKS, "w"),
     (Section::Schemas, "Schemas", "/schemas", Icon::SCHEMAS, "c"),
     (Section::Transactions, "Transactions", "/transactions", Icon::TRANSACTIONS, "x"),
     (Section::Security, "Security", "/users", Icon::SECURITY, "s"),

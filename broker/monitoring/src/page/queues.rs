@@ -25,6 +25,13 @@ pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Wr
     };
     family(&f::QUEUE_LAG, |queue| queue.lag.map(|lag| lag as f64))?;
     family(&f::QUEUE_DEAD_LETTERS, |queue| queue.dead_letters.map(|count| count as f64))?;
+    family(&f::QUEUE_DEAD_LETTERS_EXPIRY, |queue| queue.dead_letters_expire_ms.map(|ms| (ms / 1000) as f64))?;
+    family(&f::QUEUE_DEAD_LETTERS_EXPIRED, |queue| queue.dead_letters_expired.map(|count| count as f64))?;
+    family(&f::QUEUE_FORWARD_WAITING, |queue| Some(queue.forwarding.as_ref()?.waiting? as f64))?;
+    family(&f::QUEUE_FORWARD_LATE, |queue| Some(queue.forwarding.as_ref()?.late_ms? as f64 / 1000.0))?;
+    family(&f::QUEUE_FORWARD_BLOCKED, |queue| {
+        Some(f64::from(!queue.forwarding.as_ref()?.problem.is_empty()))
+    })?;
     family(&f::QUEUE_PARKED_KEYS, |queue| Some(queue.counts.parked_keys as f64))?;
     family(&f::QUEUE_DELIVERIES, |queue| Some(queue.totals.delivered as f64))?;
     by_label(writer, &f::QUEUE_OPEN, "state", &queues, |QueueSample { counts, .. }| {

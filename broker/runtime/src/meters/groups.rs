@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
-use caudal_proto::v1::{QueueCounts, QueueTotals};
+use caudal_proto::v1::{QueueCounts, QueueForwarding, QueueTotals};
 use parking_lot::Mutex;
 
 /// Surveys that are kept: the last one may be too recent to compare with.
@@ -46,10 +46,16 @@ pub struct QueueSample {
     pub lag: Option<i64>,
     /// Its dead letters that have not been redriven; `None` without a dead letter topic, or if that is unknown.
     pub dead_letters: Option<u64>,
+    /// When the oldest of them reaches its topic's retention, in ms since the epoch.
+    pub dead_letters_expire_ms: Option<i64>,
+    /// Its dead letters that were deleted while they waited.
+    pub dead_letters_expired: Option<u64>,
     /// The unfinished records that it has read, by state.
     pub counts: QueueCounts,
     /// Counts since it was created.
     pub totals: QueueTotals,
+    /// The state of delayed delivery, if it forwards its records.
+    pub forwarding: Option<QueueForwarding>,
 }
 
 /// One group.

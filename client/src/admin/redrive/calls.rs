@@ -18,13 +18,13 @@ pub(super) struct Calls {
     pub(super) queue: String,
     /// The dead letter topic and the queue's topics.
     pub(super) topics: BTreeMap<String, TopicExport>,
-    /// `None` in a dry run.
+    /// `None` in a dry run, and when letters are discarded.
     pub(super) producer: Option<Producer>,
 }
 
 impl Calls {
     async fn send(&self, retry: &Retry) -> Result<Option<Delivery>, Error> {
-        let producer = self.producer.as_ref().expect("invariant: a dry run produces nothing");
+        let producer = self.producer.as_ref().expect("invariant: a run that produces has a producer");
         let Retry { topic, partition, record } = retry;
         let headers: Vec<_> =
             record.headers.iter().map(|it| NewHeader { key: &it.key, value: it.value.as_deref() }).collect();

@@ -57,6 +57,7 @@ impl RequestContext {
         let activity = &endpoint.activity;
         let reason = error.map(PartitionError::reason);
         activity.outcomes.count(reason.map_or(OK, outcome_number));
+        endpoint.deliveries.add(sender, error, self.clock.now().wall_ms);
         if sender == Sender::Verified {
             *activity.last_failure.lock() = reason;
         }

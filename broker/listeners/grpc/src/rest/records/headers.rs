@@ -1,6 +1,7 @@
 //! Selects the headers of a request that are copied into each of its records.
 
 use caudal_broker_api::errors::{Refusal, invalid, shown};
+use caudal_proto::delay::DELIVER_AT;
 use percent_encoding::percent_decode;
 use tonic::codegen::http::{HeaderMap, HeaderName};
 
@@ -9,8 +10,8 @@ pub(super) type Header = (String, Vec<u8>);
 
 pub(super) const CONTENT_TYPE: &str = "content-type";
 
-/// Consumers recognize a repeated request by the first. The others are W3C's and Zipkin's trace context.
-const ALWAYS_KEPT: [&str; 5] = ["idempotency-key", "traceparent", "tracestate", "baggage", "b3"];
+/// Consumers recognize a repeated request by the first, and the second delays delivery. The others are W3C's and Zipkin's trace context.
+const ALWAYS_KEPT: [&str; 6] = ["idempotency-key", DELIVER_AT, "traceparent", "tracestate", "baggage", "b3"];
 
 /// A header whose name contains one of these is never stored: everybody who may read the topic could log in with it.
 const CREDENTIAL_WORDS: [&str; 12] = [

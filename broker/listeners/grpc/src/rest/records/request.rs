@@ -1,6 +1,7 @@
 //! What the query and the headers of a POST request say about its records.
 
 use caudal_broker_api::errors::{Refusal, invalid};
+use caudal_proto::delay::{self, DELIVER_AT};
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::request::Parts;
 
@@ -37,11 +38,13 @@ pub(super) struct Request {
     pub(super) partition: Option<i32>,
     /// The headers of each record.
     pub(super) headers: Vec<Header>,
+    /// Whether the query gives a delivery time, so that a queue must forward the topic.
+    pub(super) is_delayed: bool,
 }
 
 impl Request {
     pub(super) fn parse(topic: &str, head: &Parts) -> Result<Request, Refusal> {
-        let known = ["key", "key_field", "partition", "headers", "raw"];
+        let known = ["key", "key_field", "partition", "headers", "raw", "deliver_at"];
         let query = Query::parse(head.uri.query().unwrap_or_default(), &known)?;
         let key = match (query.text("key"), query.text("key_field")) {
             (None, None) => Key::None,
@@ -51,9 +54,20 @@ impl Request {
         };
         let format = format(&query, &head.headers)?;
         let listed = query.text("headers").unwrap_or_default();
-        let headers = headers::select(&head.headers, listed, content_type(format, &head.headers))?;
-        Ok(Request { topic: topic.to_owned(), format, key, partition: query.number("partition")?, headers })
+        let mut headers = headers::select(&head.headers, listed, content_type(format, &head.headers))?;
+        let due_ms = query.text("deliver_at").map(delivery_time).transpose()?;
+        if let Some(ms) = due_ms {
+            headers.retain(|(name, _)| name != DELIVER_AT);
+            headers.push((DELIVER_AT.to_owned(), ms.to_string().into_bytes()));
+        }
+        let partition = query.number("partition")?;
+        Ok(Request { topic: topic.to_owned(), format, key, partition, headers, is_delayed: due_ms.is_some() })
     }
+}
+
+fn delivery_time(text: &str) -> Result<i64, Refusal> {
+    let hint = if text.trim().contains(' ') { "; in a URL, write + as %2B" } else { "" };
+    delay::parse_time(text.as_bytes()).map_err(|error| invalid("deliver_at", format!("{error}{hint}")))
 }
 
 fn format(query: &Query, headers: &HeaderMap) -> Result<Format, Refusal> {

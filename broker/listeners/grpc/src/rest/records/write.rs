@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{Refusal, partition_error};
+use caudal_broker_api::errors::{Refusal, invalid, partition_error};
 use caudal_broker_api::records::{SplitWrite, Written, any_partition};
 use caudal_broker_api::schemas::TopicWriters;
 use caudal_broker_api::topics::{Topic, partition_id, topic_ref};
+use caudal_proto::delay::check_forwarded;
 use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::{PartitionError, Reason};
 use tonic::Status;
@@ -28,6 +29,10 @@ pub(super) async fn serve(
     body: Vec<u8>,
 ) -> Result<Vec<u8>, Status> {
     let topic = context.find_topic(topic_ref(&request.topic)).await.map_err(failed)?;
+    if request.is_delayed {
+        check_forwarded(&request.topic, topic.annotations.keys())
+            .map_err(|error| failed(invalid("deliver_at", error.to_string())))?;
+    }
     let chosen = request.partition;
     partition_id(&topic, chosen.or(Some(0))).map_err(failed)?;
     let writers = match request.format {
