@@ -20,6 +20,7 @@ mod compaction;
 #[path = "../compat/mod.rs"]
 mod compat;
 mod console;
+mod delayed_copies;
 mod deleted_files;
 mod elections;
 mod formation;

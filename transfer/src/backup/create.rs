@@ -175,12 +175,12 @@ async fn read_sources(
     let (admin, mut offsets) = (client.admin(), BTreeMap::new());
     if options.groups {
         let earlier = admin.list_topics(false).await?;
-        let ids: BTreeSet<_> =
-            earlier.iter().filter(|it| (options.topics)(&it.name)).map(|it| it.id).collect();
+        let selected: BTreeMap<_, _> =
+            earlier.into_iter().filter(|it| (options.topics)(&it.name)).map(|it| (it.id, it.name)).collect();
         let failed = |cause| Error::Groups { cause };
         offsets = with_retries(client, || groups::export(&admin)).await.map_err(failed)?;
         let (queues, warnings) =
-            with_retries(client, || queues::export(&admin, &ids)).await.map_err(failed)?;
+            with_retries(client, || queues::export(&admin, &selected)).await.map_err(failed)?;
         manifest.queues = queues;
         warnings.into_iter().for_each(|text| manifest.warn(None, text));
     }
@@ -258,6 +258,8 @@ async fn describe(
             }
             let mut annotations = annotations.remove(&topic.name).unwrap_or_default();
             annotations.retain(|name, _| !name.starts_with(MIGRATION_STATE));
+            // A topic is marked as forwarded again only if its queue is restored.
+            annotations.retain(|name, _| caudal_proto::delay::forwarder_of(name).is_none());
             let entry = Topic {
                 annotations,
                 name: topic.name,

@@ -24,6 +24,11 @@ pub enum Error {
         "queue {queue:?} needs its dead letter topic {topic:?}: restore or create that topic too, or pass --no-queues"
     )]
     DeadLetterTopic { queue: String, topic: String },
+    #[error(
+        "queue {queue:?} forwards delayed records, and needs topic {topic:?}: restore that topic too, under its own name, or \
+         pass --no-queues"
+    )]
+    ForwardingTopic { queue: String, topic: String },
     #[error("cannot copy users and ACLs: {cause}; pass --no-users to omit them")]
     Users { cause: caudal_client::Error },
     #[error("cannot copy schemas (pass --no-schemas to continue without them): {cause}")]

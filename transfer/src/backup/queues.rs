@@ -154,11 +154,12 @@ impl Progress {
 /// Reads the queues of these topics, and the share groups that have only settings so far. Also returns warnings.
 pub(super) async fn export(
     admin: &Admin,
-    selected: &BTreeSet<TopicId>,
+    selected: &BTreeMap<TopicId, String>,
 ) -> Result<(BTreeMap<String, Queue>, Vec<String>), caudal_client::Error> {
     let (mut queues, mut warnings) = (BTreeMap::new(), Vec::new());
     for QueueDescription { queue: listed, .. } in list(admin).await? {
-        let is_wanted = listed.topics.iter().any(|topic| selected.contains(&topic.topic_id))
+        warnings.extend(partly_selected(&listed, selected));
+        let is_wanted = listed.topics.iter().any(|topic| selected.contains_key(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted
             && let Some((description, owner)) =
@@ -170,6 +171,21 @@ pub(super) async fn export(
         }
     }
     Ok((queues, warnings))
+}
+
+/// A warning if a run has only some of the topics through which a queue forwards delayed records.
+fn partly_selected(queue: &caudal_client::Queue, selected: &BTreeMap<TopicId, String>) -> Option<String> {
+    let target = queue.forward_target()?;
+    let topics = queue.topics.iter().filter(|it| !it.deleted).map(|it| it.topic.as_str()).chain([target]);
+    let (present, missing): (Vec<&str>, Vec<&str>) =
+        topics.partition(|topic| selected.values().any(|name| name == topic));
+    (!present.is_empty() && !missing.is_empty()).then(|| {
+        format!(
+            "the backup lacks delayed records of queue {:?}: also select {}",
+            queue.name,
+            missing.join(", ")
+        )
+    })
 }
 
 fn entry(QueueDescription { queue, partitions, .. }: QueueDescription, owner: Option<String>) -> Queue {

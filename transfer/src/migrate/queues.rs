@@ -131,7 +131,8 @@ fn check(
             "already exists in Caudal, and is left unchanged: delete it there",
         ));
     }
-    match topics.into_iter().chain(queue.dead_letter_topic()).find(|topic| !is_copied(topic)) {
+    let mut used = topics.into_iter().chain(queue.dead_letter_topic()).chain(queue.forward_target());
+    match used.find(|topic| !is_copied(topic)) {
         Some(topic) => Err(rejection(
             &queue.name,
             format!("also uses topic {topic}, which is not being copied: select all of its topics, or none"),

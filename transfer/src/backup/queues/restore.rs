@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::{Admin, Client, QueueAlteration, QueueOwner, QueuePosition};
+use caudal_proto::delay::{FORWARD_TO, waiting_topic};
 
 use super::{Progress, Queue};
 use crate::backup::groups::{self, with_retries};
@@ -67,6 +68,7 @@ pub(in crate::backup) async fn plan(
                 return Err(Error::DeadLetterTopic { queue: name.to_owned(), topic: topic.clone() });
             }
             (None, None) => {
+                candidate.check_forwarding(originals, restored, &topics)?;
                 let (some, all) = (candidate.topics.len(), queue.topics.len());
                 warnings.extend(
                     (some < all)
@@ -94,6 +96,34 @@ impl PlannedQueue {
         });
         let topics = queue.topics.iter().filter_map(|(id, it)| Some((name_of(id)?, it.clone()))).collect();
         PlannedQueue { name, queue, topics, redriven, exists: false }
+    }
+
+    /// A forwarding queue finds its waiting topic and its target by name. Without the former it would lose the waiting records,
+    /// and with renamed copies of its topics it would deliver to the original target.
+    fn check_forwarding(
+        &self,
+        originals: &BTreeMap<&str, &str>,
+        restored: &BTreeMap<&str, &str>,
+        available: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let Some(target) = self.queue.settings.get(FORWARD_TO) else { return Ok(()) };
+        let needs =
+            |topic: &str| Err(Error::ForwardingTopic { queue: self.name.clone(), topic: topic.to_owned() });
+        for (id, original) in originals {
+            let is_complete = match restored.get(id) {
+                Some(name) => name == original,
+                // The target may already exist in the cluster.
+                None => *original == target.as_str(),
+            };
+            if !is_complete && (self.queue.topics.contains_key(*id) || *original == target.as_str()) {
+                return needs(original);
+            }
+        }
+        let waiting = waiting_topic(&self.name);
+        if !self.topics.contains_key(&waiting) {
+            return needs(&waiting);
+        }
+        if available.contains(target) { Ok(()) } else { needs(target) }
     }
 
     /// Whether a queue of the cluster is this one: its topics were deleted, or an earlier restore has created it. A copy of a
