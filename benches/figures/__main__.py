@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, idle, partitions, producers, starts, tls, topics
+from benches.figures.measurements import blocks, delayed, idle, partitions, producers, starts, tls, topics
 from testbed import Broken, lifeline
 
 
@@ -18,6 +18,7 @@ class Measurement(Protocol):
 
 MEASUREMENTS: dict[str, Measurement] = {
     "blocks": blocks,
+    "delayed": delayed,
     "idle": idle,
     "partitions": partitions,
     "producers": producers,
