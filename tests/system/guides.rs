@@ -56,6 +56,7 @@ guides! {
     console,
     containers,
     csv,
+    delayed_delivery,
     deployment,
     growing,
     http,
