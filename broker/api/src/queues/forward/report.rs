@@ -39,6 +39,11 @@ impl RequestContext {
             let latest = all.iter().flatten().max().copied();
             forwarding.late_ms = latest.filter(|ms| *ms > 0 || !all.contains(&None));
             forwarding.problem = self.forward_problem(status, forwarding.late_ms).unwrap_or_default();
+            // The queue itself counts deleted records only when it reads on.
+            let lost: i64 = description.partitions.iter().filter_map(|it| deleted_unread(it, logs)).sum();
+            if lost > 0 && !forwarding.problem.is_empty() {
+                forwarding.problem += &format!(" Offsets deleted before they were forwarded: {lost}.");
+            }
         }
         description.lag = inputs.iter().map(|input| input.lag).sum();
         description.forwarding = Some(forwarding);
@@ -67,11 +72,19 @@ impl RequestContext {
     }
 }
 
+fn deleted_unread(progress: &v1::QueuePartition, logs: &Logs) -> Option<i64> {
+    Some(
+        (logs.get(&(partition_of(progress)?, progress.next_offset))?.log_start - progress.next_offset).max(0),
+    )
+}
+
+fn partition_of(progress: &v1::QueuePartition) -> Option<Partition> {
+    Some(Partition { topic: TopicId::from_slice(&progress.topic_id)?.into(), number: progress.partition })
+}
+
 /// How long before `limit_ms` the first unfinished record of a partition was appended; `None` if that is unknown.
 fn overdue_ms(progress: &v1::QueuePartition, logs: &Logs, limit_ms: i64) -> Option<i64> {
-    let partition =
-        Partition { topic: TopicId::from_slice(&progress.topic_id)?.into(), number: progress.partition };
-    let appended_ms = logs.get(&(partition, progress.start_offset))?.append_time_ms;
+    let appended_ms = logs.get(&(partition_of(progress)?, progress.start_offset))?.append_time_ms;
     Some(if progress.lag? == 0 || appended_ms < 0 { 0 } else { (limit_ms - appended_ms).max(0) })
 }
 
