@@ -31,6 +31,5 @@ async fn scattered_retries_read_only_their_batches() {
         retried += setup.receive("q", 20).await.records.len();
     }
     let fetched = scrape(&setup.stage.broker)[r#"caudal_topic_fetched_bytes_total{topic="t"}"#];
-    println!("{fetched} bytes were read");
     assert!((400_000.0..600_000.0).contains(&fetched), "{fetched} bytes were read");
 }
