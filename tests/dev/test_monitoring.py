@@ -67,8 +67,7 @@ def test_relabelling_drops_only_request_errors(caudal, broker, prometheus):
 
     caudal("-b", broker["grpc"], "produce", "tasks", stdin="first\n")
     caudal("-b", broker["grpc"], "consume", "tasks", "-g", "readers", "-e")
-    with pytest.raises(subprocess.CalledProcessError):
-        caudal("-b", broker["grpc"], "queue", "describe", "missing")
+    caudal("-b", broker["grpc"], "queue", "describe", "missing", code=1)
     failed = 'caudal_requests_total{job="$job",method="DescribeQueue",outcome!="OK"} > 0'
     # Groups and queues are sampled in the background, and a rate needs two scrapes.
     for name in ["caudal_group_lag_seconds", "caudal_queue_lag_records", 'caudal_request_duration_seconds_count{method="DescribeQueue"}']:
