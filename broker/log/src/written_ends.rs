@@ -8,6 +8,7 @@ use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{Index, PartitionId, Term};
 use caudal_broker_base::mark;
 
@@ -23,6 +24,8 @@ type Logs = BTreeMap<PartitionId, (PartitionMeta, Result<Recovered, OpenError>)>
 
 /// A slot never crosses a page, so a process that dies has written all of it or nothing.
 const SLOT_BYTES: usize = 64;
+/// Changed slots that are this close are written together, with those between them. That costs less than another system call.
+const GAP_BYTES_MAX: usize = 4096;
 const PARTITION_BYTES: usize = 20;
 const SUMMED_BYTES: usize = PARTITION_BYTES + 16;
 
@@ -68,10 +71,26 @@ pub struct WrittenEnds {
     /// The file could not be written, and is removed.
     given_up: bool,
     /// The position of each partition's slot, and its content.
-    slots: BTreeMap<PartitionId, (u64, LogEnd)>,
+    slots: PartitionMap<(usize, LogEnd)>,
+    /// What the file contains after the next flush.
+    content: Vec<u8>,
+    /// The positions of the slots that have changed since the last flush.
+    changed: Vec<usize>,
 }
 
 impl WrittenEnds {
+    fn new(folder: MemoryFolder, id: u64) -> WrittenEnds {
+        WrittenEnds {
+            folder,
+            id,
+            file: None,
+            given_up: false,
+            slots: PartitionMap::default(),
+            content: Vec::new(),
+            changed: Vec::new(),
+        }
+    }
+
     /// Marks, durably, each guarded log that may have lost written entries since the last run. Returns the files of this run,
     /// one for each shard. `new_id` gives numbers that no run had before, and never 0.
     ///
@@ -88,8 +107,8 @@ impl WrittenEnds {
         let before: BTreeMap<_, _> = ids.iter().map(|id| (*id, folder.read(*id))).collect();
         let (mut all, mut changes) = (Vec::new(), Vec::new());
         for logs in shards {
-            let (folder, id) = (folder.clone(), new_id());
-            let mut ends = WrittenEnds { folder, id, file: None, given_up: false, slots: BTreeMap::new() };
+            let id = new_id();
+            let mut ends = WrittenEnds::new(folder.clone(), id);
             for (&partition, (record, log)) in logs.iter_mut().filter(|(_, (record, _))| record.guarded) {
                 let found = log.as_ref().map(|log| (log.last_term, log.last_index)).unwrap_or_default();
                 let written = before.get(&record.written_ends).map(|file| file.get(&partition.to_bytes()));
@@ -98,10 +117,11 @@ impl WrittenEnds {
                     record.marked_term = record.term.max(found.0.0);
                     changes.push(MetaChange { partition, what: MetaField::Marked(Term(record.marked_term)) });
                 }
-                ends.begin(partition, found)?;
+                ends.begin(partition, found);
                 record.written_ends = id;
                 changes.push(MetaChange { partition, what: MetaField::Guarded { written_ends: id } });
             }
+            ends.flush()?;
             all.push(ends);
         }
         if !changes.is_empty() {
@@ -123,23 +143,38 @@ impl WrittenEnds {
     }
 
     /// Notes a write. A truncation lowers nothing: until its new entries are written, the replica has less than it reported.
-    ///
-    /// # Errors
-    /// As [`WrittenEnds::begin`].
-    pub fn note(&mut self, partition: PartitionId, end: LogEnd) -> Result<(), Fatal> {
-        if self.is_behind(partition, end) { Ok(()) } else { self.begin(partition, end) }
+    pub fn note(&mut self, partition: PartitionId, end: LogEnd) {
+        if !self.is_behind(partition, end) {
+            self.begin(partition, end);
+        }
     }
 
     /// Notes the end of a log, whatever an earlier replica of the partition had.
+    pub fn begin(&mut self, partition: PartitionId, end: LogEnd) {
+        let slot = self.slots.get_or_insert_with(partition, || {
+            let position = self.content.len();
+            self.content.resize(position + SLOT_BYTES, 0);
+            (position, end)
+        });
+        slot.1 = end;
+        self.content[slot.0..][..SLOT_BYTES].copy_from_slice(&encode(partition, end));
+        self.changed.push(slot.0);
+    }
+
+    /// Whether the file has everything that was noted.
+    #[inline]
+    pub fn is_flushed(&self) -> bool {
+        self.changed.is_empty()
+    }
+
+    /// Writes what was noted. No client and no other broker may learn of a write before this.
     ///
     /// # Errors
     /// The file can be neither written nor removed: the next start would believe it.
-    pub fn begin(&mut self, partition: PartitionId, end: LogEnd) -> Result<(), Fatal> {
-        let next = (self.slots.len() * SLOT_BYTES) as u64;
-        let slot = self.slots.entry(partition).or_insert((next, end));
-        slot.1 = end;
-        let position = slot.0;
-        if self.given_up || self.write(&encode(partition, end), position).is_ok() {
+    pub fn flush(&mut self) -> Result<(), Fatal> {
+        let is_done = self.is_flushed() || self.given_up || self.write_changes().is_ok();
+        self.changed.clear();
+        if is_done {
             return Ok(());
         }
         self.given_up = true;
@@ -148,12 +183,18 @@ impl WrittenEnds {
         removed.map_err(|error| Fatal::file("removal", &path, error))
     }
 
-    fn write(&mut self, slot: &[u8], position: u64) -> io::Result<()> {
+    fn write_changes(&mut self) -> io::Result<()> {
         let file = match &self.file {
             Some(file) => file,
             None => self.file.insert(self.folder.fs.open(&self.folder.file(self.id), OpenMode::CreateNew)?),
         };
-        file.write_at(&[IoSlice::new(slot)], position)
+        self.changed.sort_unstable();
+        for positions in self.changed.chunk_by(|one, next| next - one <= GAP_BYTES_MAX) {
+            let start = positions[0];
+            let end = positions[positions.len() - 1] + SLOT_BYTES;
+            file.write_at(&[IoSlice::new(&self.content[start..end])], start as u64)?;
+        }
+        Ok(())
     }
 
     /// Removes the file, at a clean stop. A log whose record still names it is marked at the next start.
@@ -201,12 +242,30 @@ mod tests {
     }
 
     #[test]
+    fn a_flush_writes_near_and_distant_slots_and_keeps_those_between() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ends = WrittenEnds::new(MemoryFolder { fs: Arc::new(DiskFs), path: dir.path().into() }, 1);
+        let mut expected = BTreeMap::new();
+        for (index, partitions) in (1..).zip([Vec::from_iter(0..300), vec![299, 3, 150, 0, 3, 300], vec![7]])
+        {
+            for partition in partitions {
+                let id = PartitionId { partition, ..ID };
+                ends.note(id, (Term(1), Index(index)));
+                expected.insert(id.to_bytes(), (Term(1), Index(index)));
+            }
+            ends.flush().unwrap();
+            assert_eq!(ends.folder.read(1), expected);
+        }
+    }
+
+    #[test]
     fn a_truncation_does_not_lower_the_written_end() {
         let dir = tempfile::tempdir().unwrap();
         let folder = MemoryFolder { fs: Arc::new(DiskFs), path: dir.path().into() };
-        let mut ends = WrittenEnds { folder, id: 1, file: None, given_up: false, slots: BTreeMap::new() };
+        let mut ends = WrittenEnds::new(folder, 1);
         for ((term, index), kept) in [((7, 40), (7, 40)), ((7, 30), (7, 40)), ((8, 31), (8, 31))] {
-            ends.note(ID, (Term(term), Index(index))).unwrap();
+            ends.note(ID, (Term(term), Index(index)));
+            ends.flush().unwrap();
             assert_eq!(ends.folder.read(1)[&ID.to_bytes()], (Term(kept.0), Index(kept.1)));
         }
     }

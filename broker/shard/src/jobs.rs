@@ -98,7 +98,8 @@ impl Shard {
         if matches!(open.stage, Stage::RemovingFiles) {
             return self.plan_done(now, partition);
         }
-        self.log_advanced(now, partition)
+        self.log_advanced(now, partition);
+        Ok(())
     }
 
     fn create_done(&mut self, now: Now, partition: PartitionId, replica: ReplicaId, job: &JobDone) {

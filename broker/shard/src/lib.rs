@@ -375,7 +375,7 @@ impl Shard {
         while let Some(output) = self.next_output(now) {
             self.carry_out(now, output)?;
         }
-        Ok(())
+        self.written_ends.flush()
     }
 
     /// Whether the last [`Shard::flush`] left partitions for the next one.
@@ -387,6 +387,7 @@ impl Shard {
     /// The next thing that the runtime has to do.
     #[inline]
     pub fn next_effect(&mut self) -> Option<ShardEffect> {
+        debug_assert!(self.written_ends.is_flushed(), "invariant: a write is noted before it has any effect");
         self.effects.pop_front()
     }
 

@@ -22,7 +22,7 @@ impl Shard {
             Output::Persist { partition, incarnation, ready, entries, hard_state } => {
                 self.persist(now, partition, incarnation, ready, &entries, hard_state)?;
             }
-            Output::Guard(partition) => self.guard(partition)?,
+            Output::Guard(partition) => self.guard(partition),
             Output::Unmark(partition) => self.change(partition, MetaField::Marked(Term(0))),
             Output::Sync(partition) => self.sync(partition),
             Output::Effect(effect) => self.pass_on(effect),
@@ -102,12 +102,11 @@ impl Shard {
         self.effects.push_back(ShardEffect::Machine(effect));
     }
 
-    fn guard(&mut self, partition: PartitionId) -> Result<(), Fatal> {
-        let Some(open) = self.logs.get_mut(&partition) else { return Ok(()) };
+    fn guard(&mut self, partition: PartitionId) {
+        let Some(open) = self.logs.get_mut(&partition) else { return };
         open.meta_round = self.rounds + 1;
-        self.written_ends.begin(partition, (open.written.1, open.written.0))?;
+        self.written_ends.begin(partition, (open.written.1, open.written.0));
         self.change(partition, MetaField::Guarded { written_ends: self.written_ends.id() });
-        Ok(())
     }
 
     fn sync(&mut self, partition: PartitionId) {
@@ -187,23 +186,22 @@ impl Shard {
         if open.meta_round > self.rounds || open.has_unwritten() {
             self.touched.insert(partition);
         }
-        self.tell_written(now, partition)?;
+        self.tell_written(now, partition);
         self.tell_of_full(now, partition);
         Ok(())
     }
 
     /// Reports to the state machine how far the log is written, if that has changed.
-    pub(super) fn tell_written(&mut self, now: Now, partition: PartitionId) -> Result<(), Fatal> {
-        let Some(open) = self.logs.get_mut(&partition) else { return Ok(()) };
+    pub(super) fn tell_written(&mut self, now: Now, partition: PartitionId) {
+        let Some(open) = self.logs.get_mut(&partition) else { return };
         let (index, term) = open.log.last_written();
         if (index, term) != open.written {
             open.written = (index, term);
             if open.meta.guarded {
-                self.written_ends.note(partition, (term, index))?;
+                self.written_ends.note(partition, (term, index));
             }
             self.log_event(now, partition, LogEvent::Written { index, term });
         }
-        Ok(())
     }
 
     pub(super) fn set_log_start(&mut self, partition: PartitionId, offset: Offset, applied: Index) {

@@ -43,7 +43,7 @@ impl Shard {
             let Some(open) = self.logs.get_mut(&partition) else { continue };
             open.log.write_again()?;
             self.touched.insert(partition);
-            self.tell_written(now, partition)?;
+            self.tell_written(now, partition);
         }
         Ok(())
     }

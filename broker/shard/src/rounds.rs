@@ -201,21 +201,21 @@ impl Shard {
         if moved {
             self.log_event(now, partition, LogEvent::Began(start));
         }
-        self.log_advanced(now, partition)
+        self.log_advanced(now, partition);
+        Ok(())
     }
 
     /// Follows up on a plan or a job, after which the log may have written waiting entries or sealed a segment.
-    pub(super) fn log_advanced(&mut self, now: Now, partition: PartitionId) -> Result<(), Fatal> {
-        let Some(open) = self.logs.get_mut(&partition) else { return Ok(()) };
+    pub(super) fn log_advanced(&mut self, now: Now, partition: PartitionId) {
+        let Some(open) = self.logs.get_mut(&partition) else { return };
         let rolled = open.log.sequence() != open.sequence;
         if open.log.has_work() && !open.waits_for_pace() {
             self.touched.insert(partition);
         }
         self.unmarked.insert(partition);
-        self.tell_written(now, partition)?;
+        self.tell_written(now, partition);
         if rolled {
             self.look_at_segments(now, partition);
         }
-        Ok(())
     }
 }
