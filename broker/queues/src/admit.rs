@@ -1,6 +1,7 @@
 //! Which scans a queue needs, and how their records become open. A scan may arrive late, twice, or overlap another.
 
 use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::limits::{
     GROWN_BYTES_MAX, OPEN_RECORDS_MAX, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX, READ_AHEAD_BYTES,
@@ -34,8 +35,16 @@ impl Queues {
         let records = if is_scarce { records.min(ahead.div_ceil(shares.max(1))) } else { records };
         // Rounded, so that the demand does not change with every record that is finished.
         let records = records.min(1 << space.ilog2());
+        let mut following = queue.windows.range(..);
         for partition in all {
-            let window = queue.windows.get(&partition).unwrap_or(&unread);
+            // The next window usually is this partition's, which saves a search.
+            let window = match following.next() {
+                Some((next, window)) if *next == partition => window,
+                _ => {
+                    following = queue.windows.range((Excluded(partition), Unbounded));
+                    queue.windows.get(&partition).unwrap_or(&unread)
+                }
+            };
             let has_space = |key: &u64| {
                 let open = window.keys.get(key).map_or(0, |key| key.offsets.len());
                 open <= queue.definition.rules.key_records_max as usize / 2

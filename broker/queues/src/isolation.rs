@@ -68,7 +68,7 @@ impl Suspects {
     pub fn note_expiries(&mut self, queues: &Queues, clock_ms: u64) {
         self.records.retain(|name, _| queues.contains(name));
         for (name, queue) in &queues.queues {
-            for &(_, partition, offset) in queue.ledger.timers.iter().take_while(|it| it.0 <= clock_ms) {
+            for (_, partition, offset) in queue.ledger.deadlines().take_while(|it| it.0 <= clock_ms) {
                 let record = queue.nearly_exhausted(partition, offset);
                 if record.is_some_and(|record| matches!(record.state, State::Leased { .. })) {
                     self.records.entry(name.clone()).or_default().insert((partition, offset));

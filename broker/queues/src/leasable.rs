@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::offset_set::OffsetSet;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Leasable {
-    untried: BTreeSet<i64>,
+    untried: OffsetSet<()>,
     retries: BTreeSet<i64>,
     /// The same records as `retries`.
     by_deliveries: BTreeSet<(u32, i64)>,
@@ -13,7 +15,7 @@ pub(crate) struct Leasable {
 impl Leasable {
     pub(crate) fn insert(&mut self, offset: i64, deliveries: u32) {
         if deliveries == 0 {
-            self.untried.insert(offset);
+            self.untried.insert((), offset);
         } else {
             self.retries.insert(offset);
             self.by_deliveries.insert((deliveries, offset));
@@ -22,7 +24,7 @@ impl Leasable {
 
     pub(crate) fn remove(&mut self, offset: i64, deliveries: u32) {
         if deliveries == 0 {
-            self.untried.remove(&offset);
+            self.untried.remove((), offset);
         } else {
             self.retries.remove(&offset);
             self.by_deliveries.remove(&(deliveries, offset));
@@ -38,23 +40,32 @@ impl Leasable {
     }
 
     pub(crate) fn has_untried(&self) -> bool {
-        !self.untried.is_empty()
+        self.untried.len() > 0
     }
 
     pub(crate) fn has_retry(&self, offset: i64) -> bool {
         self.retries.contains(&offset)
     }
 
-    pub(crate) fn oldest_first(&self) -> impl Iterator<Item = &i64> {
-        self.untried.union(&self.retries)
+    fn untried(&self) -> impl Iterator<Item = i64> {
+        self.untried.iter().map(|((), offset)| offset)
     }
 
-    pub(crate) fn untried_first(&self) -> impl Iterator<Item = &i64> {
-        self.untried.iter().chain(&self.retries)
+    pub(crate) fn oldest_first(&self) -> impl Iterator<Item = i64> {
+        let mut untried = self.untried().peekable();
+        let mut retries = self.retries.iter().copied().peekable();
+        std::iter::from_fn(move || {
+            let older_retry = retries.next_if(|retry| untried.peek().is_none_or(|first| retry < first));
+            older_retry.or_else(|| untried.next())
+        })
+    }
+
+    pub(crate) fn untried_first(&self) -> impl Iterator<Item = i64> {
+        self.untried().chain(self.retries.iter().copied())
     }
 
     /// Those with the fewest deliveries lead, so that records which always fail do not keep out one that has failed once.
-    pub(crate) fn retries_first(&self) -> impl Iterator<Item = &i64> {
-        self.by_deliveries.iter().map(|(_, offset)| offset).chain(&self.untried)
+    pub(crate) fn retries_first(&self) -> impl Iterator<Item = i64> {
+        self.by_deliveries.iter().map(|(_, offset)| *offset).chain(self.untried())
     }
 }

@@ -81,7 +81,7 @@ impl Selection {
     fn add_all(&mut self, partition: Partition, window: &Window, is_fair: bool) -> bool {
         // With a limit on attempts, the oldest retries cannot stay in front forever.
         let retries_forever = self.attempts == 0;
-        let add = |&first: &i64| {
+        let add = |first: i64| {
             let record = window.open[&first];
             // A record that is delivered again is the only one of its key.
             let key = window.keys.get(&record.key).filter(|_| record.deliveries == 0);

@@ -1,8 +1,9 @@
 //! What the partitions of a queue share: leases, deadlines, counts, and the memory of what leases have lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::limits::{CLOCK_STEP_MS, ITEM_BYTES};
+use crate::offset_set::OffsetSet;
 use crate::window::{Record, State};
 use crate::{Counts, Partition, Span, Totals};
 
@@ -20,7 +21,7 @@ pub(crate) struct Ledger {
     /// The size of `leases` in a snapshot.
     pub lease_bytes: u64,
     /// When each leased or delayed record is due.
-    pub timers: BTreeSet<(u64, Partition, i64)>,
+    pub timers: OffsetSet<(u64, Partition)>,
     /// The last offset of each span that a lease lost without accepting it, by lease, partition and first offset.
     pub lost: BTreeMap<(u64, Partition, i64), i64>,
     /// `lost` is complete only for later leases.
@@ -48,6 +49,11 @@ impl Ledger {
         self.now_ms + duration_ms + CLOCK_STEP_MS
     }
 
+    /// When each leased or delayed record is due, the earliest first.
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = (u64, Partition, i64)> {
+        self.timers.iter().map(|((due_ms, partition), offset)| (due_ms, partition, offset))
+    }
+
     /// The lease ends by itself with its last record, so it must get at least one.
     pub(crate) fn begin(&mut self, id: u64, lease: OpenLease) {
         self.lease_bytes += ITEM_BYTES + lease.receiver.len() as u64;
@@ -69,7 +75,7 @@ impl Ledger {
     pub(crate) fn enter(&mut self, partition: Partition, offset: i64, record: &Record) {
         *self.count_of(record.state) += 1;
         if let State::Leased { due_ms, .. } | State::Delayed { due_ms } = record.state {
-            self.timers.insert((due_ms, partition, offset));
+            self.timers.insert((due_ms, partition), offset);
         }
         if let State::Leased { lease, .. } = record.state
             && let Some(lease) = self.leases.get_mut(&lease)
@@ -84,7 +90,7 @@ impl Ledger {
     pub(crate) fn leave(&mut self, partition: Partition, offset: i64, record: &Record) {
         *self.count_of(record.state) -= 1;
         if let State::Leased { due_ms, .. } | State::Delayed { due_ms } = record.state {
-            self.timers.remove(&(due_ms, partition, offset));
+            self.timers.remove((due_ms, partition), offset);
         }
         if let State::Leased { lease: id, .. } = record.state
             && let Some(lease) = self.leases.get_mut(&id)

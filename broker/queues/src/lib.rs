@@ -19,6 +19,7 @@ mod lease;
 mod ledger;
 pub mod limits;
 mod messages;
+mod offset_set;
 mod progress;
 mod queue;
 mod selection;
@@ -69,9 +70,14 @@ impl Queues {
         self.clock_ms
     }
 
+    /// Rises with every change of the state.
+    pub fn version(&self) -> u64 {
+        self.last_id
+    }
+
     /// The next deadline of each queue that has one.
     pub fn deadlines(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.queues.iter().filter_map(|(name, queue)| Some((&**name, queue.ledger.timers.first()?.0)))
+        self.queues.iter().filter_map(|(name, queue)| Some((&**name, queue.ledger.deadlines().next()?.0)))
     }
 
     /// Applies a command. Whatever is due in its queue expires first.

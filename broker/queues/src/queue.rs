@@ -164,9 +164,8 @@ impl Queue {
     /// Expires the leases and ends the delays that are due.
     pub(crate) fn advance(&mut self, clock_ms: u64) {
         self.ledger.now_ms = clock_ms;
-        let due = self.ledger.timers.iter().take_while(|(due_ms, ..)| *due_ms <= clock_ms);
-        let mut due: Vec<(Partition, i64)> =
-            due.map(|(_, partition, offset)| (*partition, *offset)).collect();
+        let due = self.ledger.deadlines().take_while(|(due_ms, ..)| *due_ms <= clock_ms);
+        let mut due: Vec<(Partition, i64)> = due.map(|(_, partition, offset)| (partition, offset)).collect();
         due.sort_unstable();
         for records in due.chunk_by(|one, other| one.0 == other.0) {
             self.edit(records[0].0, |editor| {

@@ -116,7 +116,7 @@ impl Editor<'_> {
             if let State::Leased { due_ms, .. } | State::Delayed { due_ms } = state
                 && matches!(old.state, State::Leased { due_ms: before, .. } if before == due_ms)
             {
-                self.ledger.timers.insert((due_ms, self.partition, offset));
+                self.ledger.timers.insert((due_ms, self.partition), offset);
             }
         }
     }

@@ -3,6 +3,7 @@
 use caudal_broker_queues::*;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
+use prost::Message;
 
 use crate::scene::{FIRST, SECOND, check_snapshot, definition};
 
@@ -126,6 +127,7 @@ impl Generator {
 #[test]
 fn no_command_panics_and_every_state_survives_a_snapshot() {
     let mut seen = [0; 5];
+    let mut digest = 0_u64;
     for seed in 0..100 {
         let mut generator =
             Generator { rng: TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]), leases: Vec::new() };
@@ -138,6 +140,12 @@ fn no_command_panics_and_every_state_survives_a_snapshot() {
                 .unwrap_or_default();
             generator.leases.extend(response.leased.first().map(|_| response.lease));
             check_snapshot(&queues);
+            let mut bytes = response.encode_to_vec();
+            bytes.extend(queues.snapshot().unwrap().encode_to_vec());
+            bytes.extend(queues.demand("jobs", |_| 3).unwrap_or_default().encode_to_vec());
+            for byte in bytes {
+                digest = (digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+            }
             let query = |action| queues.query(&Request::new("jobs", action)).unwrap_or_default();
             for Status { counts, .. } in query(Action::Describe(true)).statuses {
                 assert!(
@@ -154,5 +162,10 @@ fn no_command_panics_and_every_state_survives_a_snapshot() {
     assert!(
         seen.iter().all(|times| *times >= 10),
         "too few leased, delayed, dead, parked or waiting: {seen:?}"
+    );
+    // Replicas of different releases apply the same commands. After a change of the generator, take the digest from the last release.
+    assert_eq!(
+        digest, 0xab71_486b_b561_97ab,
+        "the responses or the stored state differ from those of release 0.6.0"
     );
 }
