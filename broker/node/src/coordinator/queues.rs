@@ -38,6 +38,8 @@ struct Waiting {
     claimed: u64,
     /// With the demand that its sender knows, and the last tick of its wait.
     feeder: Option<(Ticket, Demand, u64)>,
+    /// The versions of the queues and of the catalog at which the feeder's demand was last found unchanged.
+    demand_checked_at: Option<(u64, u64)>,
 }
 
 /// A request for a lease.
@@ -140,8 +142,9 @@ impl Coordinator {
                 self.dispatch(&name, supply, catalog, tick);
             }
             Some(Action::Demand(known)) => {
-                let feeder = &mut self.queues.waiting.entry(name.clone()).or_default().feeder;
-                let replaced = feeder.replace((ticket, known, tick + QUEUE_DEMAND_TICKS));
+                let waiting = self.queues.waiting.entry(name.clone()).or_default();
+                waiting.demand_checked_at = None;
+                let replaced = waiting.feeder.replace((ticket, known, tick + QUEUE_DEMAND_TICKS));
                 self.answers.extend(replaced.map(|(ticket, ..)| (ticket, Err(Refusal::TimedOut))));
                 self.wake_feeder(&name, catalog, tick);
             }
@@ -254,9 +257,15 @@ impl Coordinator {
     }
 
     fn wake_feeder(&mut self, queue: &str, catalog: &Catalog, tick: u64) {
-        let Some(Waiting { feeder: feeder @ Some(_), .. }) = self.queues.waiting.get_mut(queue) else {
+        let Some(Waiting { feeder, demand_checked_at, .. }) = self.queues.waiting.get_mut(queue) else {
             return;
         };
+        let Some((_, _, until)) = feeder else { return };
+        // Every request of an idle worker comes here, and the demand takes a look at each partition.
+        let versions = (self.groups.queues().version(), catalog.revision());
+        if demand_checked_at.replace(versions) == Some(versions) && tick <= *until {
+            return;
+        }
         let partitions =
             |topic| catalog.topic_by_id(From::from(topic)).map_or(0, |topic| topic.partition_count());
         let demand = self.groups.queues().demand(queue, partitions);
