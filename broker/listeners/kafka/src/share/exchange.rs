@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::mem::take;
+use std::ops::Range;
 
 use bytes::Bytes;
 use caudal_broker_api::queues::{receiver_token, receiver_token_up_to};
@@ -119,11 +120,17 @@ impl<'a> Exchange<'a> {
     async fn readable(&mut self) -> Vec<PartitionId> {
         let context = &self.kafka.context;
         let (mut readable, mut errors, mut steps) = (Vec::new(), Vec::new(), context.steps());
+        // The partitions of a topic are adjacent, so one check of the topic serves them all.
+        let mut checked: Option<(TopicId, Range<i32>)> = None;
         for (id, partition) in
             self.session.partitions.iter_mut().filter(|(_, partition)| partition.is_fetched)
         {
             steps.item().await;
-            match check_partition(self.kafka, *id) {
+            let check = match &checked {
+                Some((topic, numbers)) if *topic == id.topic && numbers.contains(&id.partition) => Ok(()),
+                _ => check_partition(self.kafka, *id).map(|numbers| checked = Some((id.topic, numbers))),
+            };
+            match check {
                 Err(error) => errors.push((*id, error)),
                 Ok(()) if context.leader(*id).0.map(|node| node.0) == Some(context.node()) => {
                     readable.push(*id)
@@ -213,11 +220,14 @@ impl<'a> Exchange<'a> {
     }
 }
 
+/// Returns the numbers of all partitions of its topic.
+///
 /// Errors: the partition does not exist, or the caller lacks the request's permission on its topic.
-pub(super) fn check_partition(kafka: &Kafka, id: PartitionId) -> Result<(), ShareError> {
+pub(super) fn check_partition(kafka: &Kafka, id: PartitionId) -> Result<Range<i32>, ShareError> {
     let topic = kafka.context.topic_by_id(id.topic).map_err(|refusal| ShareError::of_partition(&refusal))?;
-    if usize::try_from(id.partition).is_ok_and(|number| number < topic.partitions.len()) {
-        return Ok(());
+    let numbers = 0..topic.partition_count();
+    if numbers.contains(&id.partition) {
+        return Ok(numbers);
     }
     let why = format!("topic {:?} has no partition {}", topic.name, id.partition);
     Err(ShareError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why))
