@@ -1,4 +1,4 @@
-//! What `Produce` and `Fetch` cost the broker, in allocations and system calls. Unlike times, these hardly depend on the machine.
+//! What `Produce`, `Fetch` and a job cost the broker, in allocations and system calls. Unlike times, these hardly depend on the machine.
 //!
 //! The broker is paused while a test sends, so that the requests arrive together as they do under load.
 
@@ -6,6 +6,9 @@ use std::io::Read;
 use std::os::unix::net::UnixStream;
 
 use caudal_harness::Fixture;
+use caudal_proto::v1::CreateQueueRequest;
+use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_tests::queues;
 use tempfile::TempDir;
 
 use super::*;
@@ -130,6 +133,36 @@ async fn a_batch_of_a_wide_request_allocates_three_times_at_most_and_shares_its_
     let request = produce_request("t", -1, &Vec::from_iter((0..16).map(|partition| (partition, record()))));
     let cost = broker.cost(60 * 16, async || broker.produce(&mut clients, |_| request.clone()).await).await;
     assert!(cost.allocations <= 3.0 && cost.writes <= 0.25, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_partitions_of_a_memory_topic_share_the_write_that_notes_their_ends() {
+    let broker = Counted::start(1).await;
+    broker.stage.api.create("m", 64, &[("durability", "memory")]).await;
+    let mut clients = broker.clients(1).await;
+    let request = produce_request("m", -1, &Vec::from_iter((0..64).map(|partition| (partition, record()))));
+    let cost = broker.cost(64, async || broker.produce(&mut clients, |_| request.clone()).await).await;
+    assert!(cost.writes <= 1.5, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_costs_no_allocation_for_each_idle_partition_of_its_queue() {
+    let mut allocations = Vec::new();
+    for partitions in [4, 100] {
+        let broker = Counted::start(partitions).await;
+        let mut client = broker.clients(1).await.remove(0);
+        let mut service = QueueServiceClient::new(broker.stage.channel());
+        let create = CreateQueueRequest { queue: "q".into(), topics: vec!["t".into()], ..Default::default() };
+        service.create_queue(create).await.unwrap();
+        let jobs = async || {
+            for partition in 0..4 {
+                client.produce("t", partition, record()).await;
+                assert_eq!(service.receive(queues::request("q", 1)).await.unwrap().get_ref().leased.len(), 1);
+            }
+        };
+        allocations.push(broker.cost(4, jobs).await.allocations);
+    }
+    assert!(allocations[1] < allocations[0] + 96.0, "{allocations:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

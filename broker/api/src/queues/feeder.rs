@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::{Action, Admit, Definition, Demand, Filter, Request, Scan, Status, WantedScan};
 use parking_lot::Mutex;
@@ -11,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::chunks::{Chunk, Found, Read};
 use super::forward::Holds;
+use super::idle_partitions::IdlePartitions;
 use super::limits::{
     ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, SKIPPED_MS, UNREADABLE_MS,
 };
@@ -44,7 +46,8 @@ impl Feeders {
         }
         feeders.insert(queue.to_owned(), Feeding { until_ms, ..Feeding::default() });
         let (context, queue, filter) = (context.clone(), queue.to_owned(), Filter::All(Vec::new()));
-        let (definition, skipped) = Default::default();
+        let definition = Definition::default();
+        let idle = IdlePartitions::new(&context, &definition.rules);
         tokio::spawn(
             Feeder {
                 context,
@@ -52,9 +55,11 @@ impl Feeders {
                 definition,
                 filter,
                 turn: 0,
-                skipped,
+                skipped: Skipped::default(),
                 skipped_due_ms: 0,
                 holds: Holds::default(),
+                idle,
+                known_demand: None,
             }
             .run(),
         );
@@ -87,6 +92,9 @@ struct Feeder {
     skipped: Skipped,
     skipped_due_ms: u64,
     holds: Holds,
+    idle: IdlePartitions,
+    /// The demand at the end of the last step's wait. The next step need not ask for it.
+    known_demand: Option<Demand>,
 }
 
 impl Feeder {
@@ -98,22 +106,25 @@ impl Feeder {
         }
     }
 
-    async fn demand(&self, known: Demand) -> Result<Demand, Refusal> {
-        let response = self.context.coordinate_here(Request::new(&self.queue, Action::Demand(known))).await?;
-        response.demand.ok_or_else(mismatched_reply)
-    }
-
     async fn step(&mut self) -> Result<(), Refusal> {
-        let demand = self.demand(Demand::default()).await?;
+        let demand = match self.known_demand.take() {
+            Some(demand) => demand,
+            None => next_demand(&self.context, &self.queue, Demand::default()).await?,
+        };
         if demand.revision != self.definition.revision {
             let response = self.context.coordinate_here(Request::new(&self.queue, Action::Get(()))).await?;
             let definition = response.definition.ok_or_else(mismatched_reply)?;
             self.filter = Filter::parse(&definition.rules.filter).map_err(|why| Refusal::Internal { why })?;
+            self.idle = IdlePartitions::new(&self.context, &definition.rules);
             (self.definition, self.skipped) = (definition, Skipped::default());
             return Ok(());
         }
         let mut wanted = demand.scans.clone();
         wanted.rotate_left(self.turn % demand.scans.len().max(1));
+        self.idle.refresh();
+        wanted.retain(|it| {
+            !self.idle.is_idle(&self.context, it.partition.into(), Offset(self.skipped.next(it)))
+        });
         let hold = self.remove_held(&mut wanted);
         let mut found = self.context.probe_chunks(&self.definition.rules, &self.reads(&wanted)).await;
         self.note_error(&wanted, &found);
@@ -124,7 +135,14 @@ impl Feeder {
             let due_in_ms = self.skipped_due_ms.saturating_sub(self.context.clock.now().mono_ms);
             found = tokio::select! {
                 found = self.context.poll_chunks(&self.definition.rules, &reads), if !reads.is_empty() => found,
-                changed = self.demand(demand.clone()) => return changed.map(drop),
+                () = self.idle.changed() => {
+                    self.known_demand = Some(demand);
+                    return Ok(());
+                }
+                changed = next_demand(&self.context, &self.queue, demand.clone()) => {
+                    self.known_demand = Some(changed?);
+                    return Ok(());
+                }
                 () = sleep(Duration::from_millis(due_in_ms)), if !self.skipped.is_empty() => Vec::new(),
                 () = sleep(Duration::from_millis(UNREADABLE_MS.into())), if has_failed => return Ok(()),
                 () = sleep(hold.unwrap_or_default()), if hold.is_some() => return Ok(()),
@@ -192,6 +210,12 @@ impl Feeder {
         }
         scans
     }
+}
+
+/// Waits for a demand that differs from the known one, for a limited time.
+async fn next_demand(context: &RequestContext, queue: &str, known: Demand) -> Result<Demand, Refusal> {
+    let response = context.coordinate_here(Request::new(queue, Action::Demand(known))).await?;
+    response.demand.ok_or_else(mismatched_reply)
 }
 
 fn scannable(found: &Found) -> Option<&Chunk> {

@@ -14,6 +14,7 @@ mod feeder;
 mod findings;
 pub(crate) mod forward;
 pub(crate) mod health;
+mod idle_partitions;
 mod input_marks;
 mod limits;
 mod owner;
