@@ -21,7 +21,9 @@ compile() {
 
 compile "-Cprofile-generate=$target/pgo"
 rm -rf "$target/pgo"
-"$here/train.sh" "$target/${CARGO_BUILD_TARGET:-.}/release/caudal"
+for training in "$here"/train-*.sh; do
+    "$training" "$target/${CARGO_BUILD_TARGET:-.}/release/caudal"
+done
 # Without --sparse, every function that the training has not run would be optimised for size.
 "$profdata" merge --sparse --output "$target/pgo/caudal.profdata" "$target"/pgo/*.profraw
 compile "-Cprofile-use=$target/pgo/caudal.profdata" "$@"

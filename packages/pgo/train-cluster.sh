@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs typical workloads on three temporary brokers on the loopback interface.
-# usage: train.sh CAUDAL
+# usage: train-cluster.sh CAUDAL
 set -Eeuo pipefail
 caudal=$1
 scratch=$(mktemp -d)
@@ -34,3 +34,6 @@ for replicas in 1 3; do
 done
 "$caudal" bench produce --records 50000 -z lz4
 "$caudal" bench latency --rate 5k/s --duration 2s
+"$caudal" bench queue -p 4 --workers 4 --records 100000
+"$caudal" bench queue -p 4 --workers 4 --records 20000 --keys 1000
+"$caudal" bench queue -p 4 --workers 16 --records 10000 --one-at-a-time
