@@ -1,8 +1,8 @@
 //! Which scans a queue needs, and how their records become open. A scan may arrive late, twice, or overlap another.
 
 use std::collections::BTreeSet;
-use std::ops::Bound::{Excluded, Unbounded};
 
+use crate::cursor::Cursor;
 use crate::limits::{
     GROWN_BYTES_MAX, OPEN_RECORDS_MAX, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX, READ_AHEAD_BYTES,
     READ_AHEAD_DIVISOR, READ_AHEAD_RECORDS,
@@ -35,16 +35,9 @@ impl Queues {
         let records = if is_scarce { records.min(ahead.div_ceil(shares.max(1))) } else { records };
         // Rounded, so that the demand does not change with every record that is finished.
         let records = records.min(1 << space.ilog2());
-        let mut following = queue.windows.range(..);
+        let mut windows = Cursor::new(&queue.windows);
         for partition in all {
-            // The next window usually is this partition's, which saves a search.
-            let window = match following.next() {
-                Some((next, window)) if *next == partition => window,
-                _ => {
-                    following = queue.windows.range((Excluded(partition), Unbounded));
-                    queue.windows.get(&partition).unwrap_or(&unread)
-                }
-            };
+            let window = windows.get(&partition).unwrap_or(&unread);
             let has_space = |key: &u64| {
                 let open = window.keys.get(key).map_or(0, |key| key.offsets.len());
                 open <= queue.definition.rules.key_records_max as usize / 2
@@ -127,7 +120,10 @@ impl Editor<'_> {
             };
             let is_skipped =
                 window.skipped.range(..=offset).next_back().is_some_and(|(_, last)| offset <= *last);
-            if !is_wanted || is_skipped || offset >= scan.to || window.open.contains_key(&offset) {
+            // Most records follow all open ones, which takes no search to see.
+            let is_open = window.open.last_key_value().is_some_and(|(last, _)| offset <= *last)
+                && window.open.contains_key(&offset);
+            if !is_wanted || is_skipped || offset >= scan.to || is_open {
                 continue;
             }
             if space == 0 {

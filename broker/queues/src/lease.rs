@@ -2,6 +2,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
+use crate::cursor::Cursor;
 use crate::ledger::OpenLease;
 use crate::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, READ_AHEAD_BYTES, RECEIVER_BYTES_MAX};
 use crate::queue::Queue;
@@ -81,8 +82,9 @@ impl Selection {
     fn add_all(&mut self, partition: Partition, window: &Window, is_fair: bool) -> bool {
         // With a limit on attempts, the oldest retries cannot stay in front forever.
         let retries_forever = self.attempts == 0;
+        let mut open = Cursor::new(&window.open);
         let add = |first: i64| {
-            let record = window.open[&first];
+            let record = *open.get(&first).expect("invariant: a leasable record is open");
             // A record that is delivered again is the only one of its key.
             let key = window.keys.get(&record.key).filter(|_| record.deliveries == 0);
             let later = key.into_iter().flat_map(|key| key.offsets.iter().skip(1));

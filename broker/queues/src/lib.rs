@@ -11,6 +11,7 @@
 mod admit;
 mod backlog;
 mod backoff;
+mod cursor;
 mod filter;
 mod isolation;
 pub mod ladder;
