@@ -1,4 +1,4 @@
-//! Syncs segments outside the rounds, so that small writes never wait for a large sync (ADR 62).
+//! Syncs segments outside the rounds, so that small writes never wait for a large sync (ADR 39).
 //!
 //! Such a log plans its work as any other. Its segment is synced first, on another thread; its meta changes and its release then
 //! go into a round. A log has one plan at a time, so its syncs complete in order.

@@ -4,7 +4,7 @@
 //! Only `Produce` requests overlap with each other. Any other request waits until all earlier ones are answered, and is
 //! answered alone. The begun requests of one connection are limited: above the limit its socket is not read.
 //!
-//! `Produce` and `Fetch` are nearly all requests, so they allocate no buffer, future or timer of their own (ADR 51). Between two
+//! `Produce` and `Fetch` are nearly all requests, so they allocate no buffer, future or timer of their own (ADR 17). Between two
 //! requests a connection may move to another thread: a producer to the shard of its partitions (`affinity.rs`), and a consumer
 //! that is far behind to a replay thread, until it has caught up.
 

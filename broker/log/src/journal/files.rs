@@ -209,7 +209,7 @@ impl Files {
         self.files[slot].sync().map_err(failed("sync"))
     }
 
-    /// Writes zeros ahead, so that most syncs change no metadata of the file system (ADR 14).
+    /// Writes zeros ahead, so that most syncs change no metadata of the file system (ADR 39).
     fn grow(&mut self, slot: usize, end: u64, block_bytes: u64) -> io::Result<()> {
         let (file, length) = (&self.files[slot], &mut self.lengths[slot]);
         if end <= *length {

@@ -1,4 +1,4 @@
-//! Notices when a log syncs little and often. Then it pays to write zeros ahead (`docs/internals/adr/0014-zeros-ahead.md`).
+//! Notices when a log syncs little and often. Then it pays to write zeros ahead (`docs/internals/adr/0039-journal.md`).
 
 use crate::limits::{FREQUENT_SYNC_MS, SMALL_SYNC_BYTES, SMALL_SYNCS_IN_A_ROW};
 

@@ -1,4 +1,4 @@
-//! The threads that make a data directory's writes durable (ADR 62).
+//! The threads that make a data directory's writes durable (ADR 39).
 //!
 //! * The disk thread commits the rounds of all shards together. While one set syncs, the next gathers at the shards: that is the
 //!   group commit.

@@ -1,4 +1,4 @@
-//! Threads for bulk work that yields to live traffic (ADR 51).
+//! Threads for bulk work that yields to live traffic (ADR 17).
 //!
 //! A consumer that is far behind moves to a *replay thread*, which reads, verifies and sends its batches. The bytes then pass
 //! through one core's cache once, and the shard spends no time on them.

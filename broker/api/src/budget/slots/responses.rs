@@ -1,5 +1,5 @@
 //! Counts the unread responses of a client. If slow connections have filled its budget or the broker's, the others receive
-//! smaller responses from a reserve (ADR 61).
+//! smaller responses from a reserve (ADR 66).
 
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
