@@ -40,6 +40,18 @@ jobs:
           init-shell: none
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      # The parts platforms and arm unpack Debian's packages, for which Ubuntu has neither the keys nor a mirror.
+      - name: Install Debian's keyring, and choose a mirror
+        env:
+          MIRROR: ${{ vars.DEBIAN_MIRROR }}
+        run: |
+          sudo apt-get -q update
+          sudo apt-get -q install -y --no-install-recommends debian-archive-keyring debootstrap
+          mirror=${MIRROR:-$(sed -n 's|^DEF_MIRROR="\(.*/debian\)"$|\1|p' /usr/sbin/debootstrap)}
+          if [ -z "$mirror" ]; then
+            echo "::warning::debootstrap has no default Debian mirror: set the repository variable DEBIAN_MIRROR to the URL of one"
+          fi
+          echo "DEBIAN_MIRROR=$mirror" >>"$GITHUB_ENV"
       # The part planted-bugs continues where it ran out of time.
       - uses: actions/cache/restore@v4
         with:

@@ -12,6 +12,8 @@ if [ -d "$directory" ]; then exit; fi
 # shellcheck disable=SC2016 # a field of apt
 mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)}
 [ -n "$mirror" ] || { echo "apt knows no Debian mirror: run apt-get update, or set DEBIAN_MIRROR to the URL of one" >&2; exit 1; }
+keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+[ -r "$keyring" ] || { echo "$keyring is missing: install the package debian-archive-keyring" >&2; exit 1; }
 mkdir -p "$(dirname "$directory")"
 scratch=$(mktemp -d "$directory.XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
@@ -19,7 +21,7 @@ trap 'rm -rf "$scratch"' EXIT
 chown _apt "$scratch"
 cd "$scratch"
 mkdir -p lists/partial cache root
-echo "deb [arch=$architecture signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" >sources.list
+echo "deb [arch=$architecture signed-by=$keyring] $mirror $release main" >sources.list
 options=(-qq -o "Dir::Etc::SourceList=$PWD/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists"
     -o Dir::State::Status=/dev/null -o "Dir::Cache=$PWD/cache" -o "APT::Architecture=$architecture" -o Acquire::Languages=none)
 apt-get "${options[@]}" update --error-on=any
