@@ -4,3 +4,4 @@
 
 mod names;
 mod releases;
+mod rollback;
