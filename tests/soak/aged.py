@@ -16,7 +16,7 @@ from testbed import Broken, Broker
 SEGMENTS_PER_REPLICA = 10
 # The control partition and the partitions of __groups.
 INTERNAL_REPLICAS = 17
-# The limits of docs/guides/deployment.md.
+# The limits of docs/reference/sizing.md.
 IDLE_BYTES_PER_REPLICA = 100_000
 CRASH_BYTES_PER_REPLICA = 128 * 1024
 # The broker's own descriptors for the file cache, and for files that are being closed.

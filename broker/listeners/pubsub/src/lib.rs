@@ -1,7 +1,7 @@
 //! The Pub/Sub listener: the Publisher and Subscriber services of `google.pubsub.v1` and their REST API, on the gRPC port.
 //!
 //! It has no state. A topic is a topic, a subscription is a queue, and a snapshot is a queue without receivers. Fields that only
-//! Pub/Sub has are annotations. `docs/guides/pubsub.md` describes the mapping.
+//! Pub/Sub has are annotations. `docs/reference/pubsub.md` describes the mapping.
 //!
 //! # Invariants
 //! * An unsupported field that would change behaviour is rejected by name.
