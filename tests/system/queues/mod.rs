@@ -1,6 +1,7 @@
 //! Queues through `QueueService`, in a cluster.
 
 mod dead_letter_expiry;
+mod moved_partition;
 mod scattered_reads;
 mod slow_leader;
 
