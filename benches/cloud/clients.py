@@ -1,10 +1,9 @@
 """The workloads of real clients on their default settings: Kafka's Java producer, and the SDK in `caudal bench`."""
 
-from benches.cloud.deployment import Deployment
 from benches.cloud.load import RECORD_BYTES, Period
-from benches.compare import machine
-from benches.compare.light.system import Sample
 from benches.compare.loads import Report
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
 
 # Unacknowledged records of the application, far more than the producer has in flight. Without a bound, a slow broker would take half
 # a minute to drain the producer's buffer.
@@ -12,14 +11,11 @@ JAVA_WINDOW = 1000
 
 
 def java(one_in_flight: bool, deployment: Deployment, seconds: float) -> Sample:
-    client = deployment.site.java()
-    client.create(deployment.servers, deployment.name_topic(), deployment.is_synced, tls=deployment.uses_tls)
     order = "one-in-flight" if one_in_flight else f"pipelined window={JAVA_WINDOW}"
-    with deployment.limited():
-        period = Period(deployment, machine.compiler_threads([client.process.pid]))
+    with deployment.java_topic() as client, deployment.measuring():
+        period = Period(deployment)
         report = client.ask(f"{order} size={RECORD_BYTES} ms={seconds * 1000:.0f}")
         period.end()
-    client.delete()
     return period.costs | metrics(report, one_in_flight)
 
 
@@ -30,7 +26,7 @@ def sdk(one_in_flight: bool, deployment: Deployment, seconds: float) -> Sample:
     arguments = ["--topic", topic, "--size", str(RECORD_BYTES), "--duration", f"{seconds * 1000:.0f}ms", "--no-verify", *caudal.flags]
     if one_in_flight:
         arguments += ["--in-flight", "1"]
-    with deployment.limited():
+    with deployment.measuring():
         period = Period(deployment)
         report: Report = caudal.cluster.json("bench", "produce", *arguments)
         period.end()

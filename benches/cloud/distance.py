@@ -5,11 +5,11 @@ import time
 from functools import partial
 
 from benches.cloud import load as loads
-from benches.cloud.deployment import Deployment
 from benches.cloud.load import RECORD_BYTES, Period
 from benches.compare.light import topics
-from benches.compare.light.system import Sample
 from benches.compare.servers import Caudal
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
 from testbed import Broken, wait_until
 
 # There is enough to copy for the whole run at this rate, which is about that of bare TCP.
@@ -27,7 +27,7 @@ def migration(source: Deployment, seconds: float) -> Sample:
     start = partial(Caudal, binary=source.caudal.binary)
     arguments = ("migrate", "--from", f"127.0.0.1:{source.servers.ports[0]}", "--once")
     with (
-        source.site.deploy(source.light.label, 1, start) as target, source.limited(), target.limited(),
+        source.site.deploy(source.turn, start) as target, source.measuring(), target.measuring(),
         target.caudal.cluster.caudal(*arguments, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as command,
     ):
         def copied() -> int:
@@ -67,7 +67,7 @@ def catch_up(deployment: Deployment, seconds: float) -> Sample:
     loads.fill(deployment, topic, seconds * BYTES_PER_SECOND, BATCH_RECORDS)
     cluster.wait_until("the follower is out of sync", lambda: not is_in_sync())
     [records] = topics.offsets(leader_port, topic, [0])
-    with deployment.limited():
+    with deployment.measuring():
         deployment.caudal.start([follower])
         period = Period(deployment)
         cluster.wait_until("the follower is in sync", is_in_sync, POLL_SECONDS)

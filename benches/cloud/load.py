@@ -3,16 +3,15 @@
 import array
 import math
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import NamedTuple
 
-from benches.cloud.deployment import Deployment
 from benches.compare import machine
-from benches.compare.light.rows import Arguments
-from benches.compare.light.system import Sample
+from benches.compare.light.system import Arguments
 from benches.compare.servers import Caudal
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
 from testbed import PATIENCE, Broken
 
 RECORD_BYTES = 1000
@@ -20,6 +19,8 @@ FILL_RECORDS = 16
 WARM_UP_SECONDS = 1
 # More than the two files of the journal hold.
 JOURNAL_FILL_BYTES = 70e6
+# A system that completes less of a scheduled load does not sustain it.
+SUSTAINED_SHARE = 0.9
 # A client runs until it is stopped.
 UNBOUNDED_SECONDS = 10**6
 
@@ -38,9 +39,8 @@ class Load(NamedTuple):
 class Period:
     """A part of a run, from its creation until `end`, with what the brokers and their volumes did in it."""
 
-    def __init__(self, deployment: Deployment, client_compilers: Sequence[Path] = ()) -> None:
+    def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
-        self.compilers = [*deployment.compilers, *client_compilers]
         self.before = self._read()
         self.began = self.ended = time.monotonic()
         self.costs: Sample = {}
@@ -64,7 +64,7 @@ class Period:
             "disk reads": disks.read_bytes / 1e6,
             "broker cores": machine.cpu_seconds(self.deployment.servers.pids),
             "idle cores": machine.idle_seconds(),
-            "JIT cores": machine.stat_seconds(self.compilers),
+            "JIT cores": machine.stat_seconds(self.deployment.compilers),
         }
 
 
@@ -90,6 +90,7 @@ class Trace:
             "MB/s": completed * self.load.request_bytes / 1e6 / period.seconds,
             "p50": latencies[len(latencies) // 2],
             "p99": latencies[len(latencies) * 99 // 100],
+            "sustained": completed >= SUSTAINED_SHARE * self.load.arguments.get("rate", 0) * period.seconds,
         }
 
 
@@ -119,4 +120,5 @@ def fill(deployment: Deployment, topic: str, total_bytes: float, records: int = 
 def fill_journal(deployment: Deployment) -> None:
     """A busy broker overwrites its journal's files, but a new one extends them first, which takes more writes."""
     if isinstance(deployment.servers, Caudal):
-        fill(deployment, deployment.create_topic(16), JOURNAL_FILL_BYTES, records=4, width=16, window=2)
+        deployment.create_lasting_topic("journal", 16)
+        fill(deployment, "journal", JOURNAL_FILL_BYTES, records=4, width=16, window=2)

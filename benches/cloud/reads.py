@@ -5,11 +5,11 @@ import time
 from contextlib import suppress
 
 from benches.cloud import load as loads
-from benches.cloud.deployment import Deployment
 from benches.cloud.load import RECORD_BYTES, WARM_UP_SECONDS, Load, Period
 from benches.cloud.writes import disturbed
 from benches.compare.light import topics
-from benches.compare.light.system import Sample
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
 from testbed import PATIENCE, Broken
 
 MEGABYTE = 10**6
@@ -45,7 +45,7 @@ def replay(deployment: Deployment, topic: str, partitions: int, seconds: float, 
 
 def replay_alone(partitions: int, megabytes_each: int, deployment: Deployment, seconds: float) -> Sample:
     topic = uncached_topic(deployment, partitions, megabytes_each)
-    with deployment.limited():
+    with deployment.measuring():
         period = Period(deployment)
         rate = replay(deployment, topic, partitions, seconds)
         return period.end().costs | {"MB/s": rate}
@@ -53,7 +53,7 @@ def replay_alone(partitions: int, megabytes_each: int, deployment: Deployment, s
 
 def while_replaying(load: Load, partitions: int, megabytes_each: int, deployment: Deployment, seconds: float) -> Sample:
     topic = uncached_topic(deployment, partitions, megabytes_each)
-    return disturbed(load, deployment, seconds, lambda: {"background MB/s": replay(deployment, topic, partitions, seconds)})
+    return disturbed(load, deployment, seconds, lambda: {"replay MB/s": replay(deployment, topic, partitions, seconds)})
 
 
 def while_scrubbing(load: Load, deployment: Deployment, seconds: float) -> Sample:
@@ -66,7 +66,7 @@ def while_scrubbing(load: Load, deployment: Deployment, seconds: float) -> Sampl
                 if code := command.wait(seconds):
                     raise Broken(f"caudal cluster scrub exited with {code}")
             command.kill()
-        return {"background MB/s": period.end().costs["disk reads"]}
+        return {"scrub MB/s": period.end().costs["disk reads"]}
 
     return disturbed(load, deployment, seconds, scrub)
 
@@ -77,7 +77,7 @@ def at_retention_limit(load: Load, deployment: Deployment, seconds: float) -> Sa
     partitions = range(load.partitions)
     topic = deployment.create_topic(load.partitions, f"segment.bytes={SEGMENT_BYTES}", f"retention.bytes={RETENTION_BYTES}")
     loads.fill(deployment, topic, load.partitions * (RETENTION_BYTES + SEGMENT_BYTES), width=FILL_WIDTH)
-    with deployment.limited(), loads.running(deployment, topic, load) as trace:
+    with deployment.measuring(), loads.running(deployment, topic, load) as trace:
         whole = Period(deployment)
         alone = Period(deployment).end(seconds / 2)
         offset = min(topics.offsets(port, topic, partitions)) - BACKLOG_BYTES // RECORD_BYTES
@@ -92,6 +92,6 @@ def at_retention_limit(load: Load, deployment: Deployment, seconds: float) -> Sa
         whole.end(seconds)
     if min(topics.offsets(port, topic, partitions, topics.EARLIEST)) == 0:
         raise Broken("retention has not deleted records of every partition")
-    undisturbed = {f"{metric} alone": value for metric, value in trace.during(alone).items()}
-    drain = {"background MB/s": rate, "seconds": during.seconds, "p99 overall": trace.during(whole)["p99"]}
+    undisturbed = {f"{metric} alone": value for metric, value in trace.during(alone).items() if metric != "sustained"}
+    drain = {"replay MB/s": rate, "seconds": during.seconds, "p99 overall": trace.during(whole)["p99"]}
     return whole.costs | trace.during(during) | undisturbed | drain

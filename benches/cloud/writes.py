@@ -4,10 +4,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from benches.cloud import load as loads
-from benches.cloud.deployment import Deployment
 from benches.cloud.load import RECORD_BYTES, Load, Period
 from benches.compare.light import topics
-from benches.compare.light.system import Sample
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
 from testbed import wait_until
 
 MANY_PARTITIONS = 500
@@ -18,7 +18,7 @@ DISTURBANCE_SECONDS_MIN = 1
 def steady(load: Load, deployment: Deployment, seconds: float) -> Sample:
     topic = deployment.create_topic(load.partitions)
     loads.fill_journal(deployment)
-    with deployment.limited():
+    with deployment.measuring():
         before = deployment.disk_counts()
         with loads.running(deployment, topic, load) as trace:
             period = Period(deployment).end(seconds)
@@ -32,13 +32,13 @@ def disturbed(load: Load, deployment: Deployment, seconds: float, disturb: Calla
     """Measures a load alone for `seconds`, and then while `disturb` runs."""
     topic = deployment.create_topic(load.partitions)
     loads.fill_journal(deployment)
-    with deployment.limited(), loads.running(deployment, topic, load) as trace:
+    with deployment.measuring(), loads.running(deployment, topic, load) as trace:
         alone = Period(deployment).end(seconds)
         during = Period(deployment)
         own_results = disturb()
         duration = during.end().seconds
         during.end(DISTURBANCE_SECONDS_MIN)
-    undisturbed = {f"{metric} alone": value for metric, value in trace.during(alone).items()}
+    undisturbed = {f"{metric} alone": value for metric, value in trace.during(alone).items() if metric != "sustained"}
     return during.costs | trace.during(during) | undisturbed | own_results | {"seconds": duration}
 
 

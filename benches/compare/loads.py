@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TypedDict
 
 from benches.compare import machine
-from benches.compare.rows import FLEET_CONSUMERS, SATURATING_RATE, Row, Workload
 from benches.compare.servers import JVM, Caudal, Servers
 from testbed import PATIENCE, Broken, lifeline
 
@@ -20,12 +19,8 @@ class Report(TypedDict, total=False):
     latency_us: dict[str, float]
     # Only in the fleet workload.
     scheduled: int
+    # If the measurement began after a lead-in.
     started_ms: int
-
-
-def warm_up_ms(row: Row, seconds: float) -> int:
-    """The unmeasured start of a fleet run. At full speed the producer would never get past it."""
-    return 0 if row.rate == SATURATING_RATE else round(min(500, seconds * 250))
 
 
 class JavaLoad:
@@ -42,14 +37,6 @@ class JavaLoad:
         settings = " ".join(f"topic:{setting}" for setting in servers.topic_settings(synced))
         address = f"port={servers.tls_ports[0]} security={servers.tls_properties.as_uri()}" if tls else f"port={servers.ports[0]}"
         self.ask(f"create protocol={servers.protocol} {address} partitions={partitions} replicas={len(servers.ports)} topic={topic} {settings}")
-
-    def prepare(self, servers: Servers, topic: str, synced: bool, row: Row) -> None:
-        self.create(servers, topic, synced, row.partitions if row.workload == "fleet" else 1, row.tls)
-
-    def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
-        if workload == "fleet":
-            settings += f" consumers={FLEET_CONSUMERS} backlog={row.backlog * seconds:.0f} warm-up-ms={warm_up_ms(row, seconds)}"
-        return self.ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={row.rate} {settings}")
 
     def delete(self) -> None:
         self.ask("delete")
@@ -74,35 +61,10 @@ class JavaLoad:
 class CaudalBench:
     """A process for each run."""
 
-    def __init__(self, binary: Path) -> None:
+    def __init__(self, binary: Path, servers: Caudal) -> None:
+        self.servers = servers
         self.binary = binary
         self.pids: list[int] = []
-
-    def prepare(self, servers: Servers, topic: str, synced: bool, row: Row) -> None:
-        assert isinstance(servers, Caudal)
-        self.servers = servers
-        self.topic_flags = " ".join([f"-r {row.replicas}", *(f"-c {setting}" for setting in servers.topic_settings(synced))])
-        # `bench group` creates and deletes its own topic.
-        self.topic = None if row.workload == "fleet" else topic
-        if self.topic:
-            self._execute(f"topic create {topic} -p 1 {self.topic_flags}")
-
-    def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
-        sent, topic = f"--size {row.size} --duration {seconds * 1000:.0f}ms {settings}", f"--topic {self.topic} --no-verify"
-        group = f"-p {row.partitions} --consumers {FLEET_CONSUMERS} --backlog {row.backlog * seconds:.0f} --warm-up {warm_up_ms(row, seconds)}ms"
-        command = {
-            "pipelined": f"produce {topic} {sent}",
-            "one-in-flight": f"produce {topic} --in-flight 1 {sent}",
-            "end-to-end": f"latency {topic} --rate {row.rate}/s {sent}",
-            "catch-up": f"consume {topic}",
-            "fleet": f"group {self.topic_flags} {group} --rate {row.rate}/s {sent}",
-        }[workload]
-        report: Report = json.loads(self._execute(f"bench {command} --output json"))
-        return report
-
-    def delete(self) -> None:
-        if self.topic:
-            self._execute(f"topic delete {self.topic} --yes")
 
     def cpu_seconds(self) -> float:
         times, running = os.times(), 0.0
@@ -111,7 +73,7 @@ class CaudalBench:
             running = machine.cpu_seconds(self.pids)
         return times.children_user + times.children_system + running
 
-    def _execute(self, arguments: str) -> str:
+    def execute(self, arguments: str) -> str:
         command = [str(self.binary), *arguments.split(), "--brokers", self.servers.cluster.address, *self.servers.flags]
         pipe = subprocess.PIPE
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True, preexec_fn=lifeline.tie) as process:

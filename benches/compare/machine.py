@@ -7,11 +7,15 @@ import os
 import platform
 import re
 import shutil
+import signal
+import subprocess
 import tempfile
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
+
+from testbed import lifeline
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 SECTOR_BYTES = 512
@@ -38,7 +42,8 @@ def _seconds(stat: str) -> float:
 
 
 def cpu_seconds(pids: Iterable[int]) -> float:
-    return sum(_seconds(Path(f"/proc/{pid}/stat").read_text()) for pid in pids)
+    """Reads the clocks that `clock_getcpuclockid` names. The ticks of /proc are too coarse for a light load."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
 def stat_seconds(files: Iterable[Path]) -> float:
@@ -67,10 +72,6 @@ def set_priority(threads: Iterable[Path], nice: int) -> None:
     for stat in threads:
         with contextlib.suppress(OSError):
             os.setpriority(os.PRIO_PROCESS, int(stat.parent.name), nice)
-
-
-def compiler_seconds(pids: Iterable[int]) -> float:
-    return stat_seconds(compiler_threads(pids))
 
 
 def memory_bytes(pids: Iterable[int]) -> int:
@@ -128,8 +129,6 @@ def _wait_until_quiet() -> bool:
 
 def settle() -> bool:
     """Waits until the work that the last run left is done. False if the machine stays busy."""
-    # First the deletions: a sync would write files that are about to go.
-    _wait_until_quiet()
     os.sync()
     return _wait_until_quiet()
 
@@ -141,6 +140,17 @@ def wait_for_deletion(directory: Path, used_before: int) -> None:
         time.sleep(LOOK_SECONDS / 2)
         if (used := shutil.disk_usage(directory).used) < least:
             least, progressed = used, time.monotonic()
+
+
+@contextlib.contextmanager
+def recording(file: Path) -> Iterator[None]:
+    """A profile of the whole machine, with its idle time: the client and the kernel's threads share the cores with the broker."""
+    command = ["perf", "record", "--quiet", "--no-buildid", "--no-bpf-event", "-a", "-g", "-e", "cpu-clock", "-F", "1999", "-o", str(file)]
+    with subprocess.Popen(command, preexec_fn=lifeline.tie) as perf:
+        try:
+            yield
+        finally:
+            perf.send_signal(signal.SIGINT)
 
 
 def bare_writes(folder: Path, size: int, seconds: float) -> list[float]:

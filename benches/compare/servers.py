@@ -39,6 +39,14 @@ log.segment.delete.delay.ms=50
 log.initial.task.delay.ms=0
 # An idle cleaner would wait for 15 s.
 log.cleaner.backoff.ms=200
+# A new group starts quickly. A share consumer receives its assignment with a heartbeat.
+group.initial.rebalance.delay.ms=100
+group.share.min.heartbeat.interval.ms=500
+group.share.heartbeat.interval.ms=500
+group.share.assignment.interval.ms=0
+# Saturated cores cause neither a controller election nor a fenced broker.
+controller.quorum.fetch.timeout.ms=20000
+broker.session.timeout.ms=60000
 """
 
 # Any 16 bytes in Base64.
@@ -62,8 +70,6 @@ class Servers:
         # If TLS is enabled: its ports, and the settings that the Java client needs for them.
         self.tls_ports, self.tls_properties = self.ports, folder / "client.properties"
         self.processes: list[subprocess.Popen[Any]] = []
-        # Volumes to unmount when the servers have exited.
-        self.mounts = contextlib.ExitStack()
 
     @property
     def pids(self) -> list[int]:
@@ -77,7 +83,6 @@ class Servers:
         for process in self.processes:
             process.kill()
             process.wait()
-        self.mounts.close()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def _spawn(self, *command: str | Path) -> None:
@@ -138,12 +143,10 @@ class Caudal(Servers):
 class Kafka(Servers):
     protocol = "kafka"
 
-    def __init__(
-        self, folder: Path, count: int, packages: Packages, more_settings: str = "", tls: bool = False, sasl: bool = False,
-        jvm_flags: Sequence[str] = (),
-    ) -> None:
+    def __init__(self, folder: Path, count: int, packages: Packages, tls: bool = False, sasl: bool = False, jvm_flags: Sequence[str] = ()) -> None:
         """`tls` adds a listener for clients, on which `sasl` requires a password. Replication stays in plaintext."""
         super().__init__(folder, count)
+        more_settings = ""
         if tls:
             self.tls_ports = free_ports(count)
             more_settings += self._create_certificate() + (self._create_user() if sasl else "")
@@ -158,6 +161,7 @@ class Kafka(Servers):
                 f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:{'SASL_SSL' if sasl else 'SSL'}\n"
                 f"min.insync.replicas={count // 2 + 1}\noffsets.topic.replication.factor={count}\n"
                 f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"
+                f"share.coordinator.state.topic.replication.factor={count}\nshare.coordinator.state.topic.min.isr={count // 2 + 1}\n"
             )
         files = [folder / f"{node}.properties" for node in range(count)]
         storage = ["kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c"]

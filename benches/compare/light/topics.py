@@ -9,7 +9,8 @@ from typing import Any
 from testbed import PATIENCE, Broken
 
 LIST_OFFSETS, METADATA, CREATE_TOPICS, DELETE_TOPICS, INCREMENTAL_ALTER_CONFIGS = 2, 3, 19, 20, 44
-TOPIC_RESOURCE, SET_OPERATION = 2, 0
+TOPIC_RESOURCE, BROKER_RESOURCE, SET_OPERATION = 2, 4, 0
+UNKNOWN_TOPIC = 3
 LATEST, EARLIEST = -1, -2
 
 # The partitions that each broker leads, by its port.
@@ -41,7 +42,10 @@ def call(port: int, api: int, version: int, body: bytes) -> Response:
     request = struct.pack(">hhi", api, version, 1) + string("light") + body
     with socket.create_connection(("127.0.0.1", port), PATIENCE) as connection, connection.makefile("rb") as responses:
         connection.sendall(struct.pack(">i", len(request)) + request)
-        return Response(responses.read(int.from_bytes(responses.read(4)))[4:])
+        response = responses.read(int.from_bytes(responses.read(4)))
+    if not response:
+        raise Broken(f"the broker closed the connection after a request with API key {api}")
+    return Response(response[4:])
 
 
 def create(port: int, name: str, partitions: int, replicas: int, settings: Sequence[str] = ()) -> Leaders:
@@ -63,19 +67,19 @@ def create(port: int, name: str, partitions: int, replicas: int, settings: Seque
     raise Broken(f"topic {name} is not ready; CreateTopics returned error code {error}")
 
 
-def alter(port: int, name: str, key: str, value: int) -> None:
+def alter(port: int, name: str, key: str, value: int, kind: int = TOPIC_RESOURCE) -> None:
     change = string(key) + struct.pack(">b", SET_OPERATION) + string(str(value))
-    resource = struct.pack(">b", TOPIC_RESOURCE) + string(name) + struct.pack(">i", 1) + change
+    resource = struct.pack(">b", kind) + string(name) + struct.pack(">i", 1) + change
     _throttle, _count, error = call(port, INCREMENTAL_ALTER_CONFIGS, 0, struct.pack(">i", 1) + resource + struct.pack(">?", False)).take("iih")
     if error:
-        raise Broken(f"cannot set {key} of topic {name}: error code {error}")
+        raise Broken(f"cannot set {key} of {name or 'the cluster'}: error code {error}")
 
 
 def delete(port: int, name: str) -> None:
     response = call(port, DELETE_TOPICS, 1, struct.pack(">i", 1) + string(name) + struct.pack(">i", 60_000))
     response.take("ii")
     response.skip_string()
-    if error := response.take("h")[0]:
+    if (error := response.take("h")[0]) not in (0, UNKNOWN_TOPIC):
         raise Broken(f"cannot delete topic {name}: error code {error}")
 
 

@@ -30,7 +30,7 @@ final class KafkaTopic implements Topic {
     private final int port;
     private final Properties security = new Properties();
     private final TopicPartition partition;
-    private final Admin admin;
+    final Admin admin;
 
     KafkaTopic(Order order) throws Exception {
         port = order.number("port");
@@ -106,6 +106,11 @@ final class KafkaTopic implements Topic {
     }
 
     @Override
+    public JobQueue queue(Order order) throws Exception {
+        return new ShareGroup(this, order);
+    }
+
+    @Override
     public long stored() throws Exception {
         for (int attempt = 1; ; attempt++) {
             try {
@@ -140,18 +145,18 @@ final class KafkaTopic implements Topic {
         return producer(settings(order, "producer:"));
     }
 
-    private KafkaProducer<byte[], byte[]> producer(Map<String, String> settings) {
+    KafkaProducer<byte[], byte[]> producer(Map<String, String> settings) {
         return new KafkaProducer<>(client(settings), new ByteArraySerializer(), new ByteArraySerializer());
     }
 
-    private Map<String, Object> client(Map<String, String> settings) {
+    Map<String, Object> client(Map<String, String> settings) {
         Map<String, Object> all = new HashMap<>(settings);
         security.forEach((key, value) -> all.put((String) key, value));
         all.put("bootstrap.servers", "127.0.0.1:" + port);
         return all;
     }
 
-    private static Map<String, String> settings(Order order, String prefix) {
+    static Map<String, String> settings(Order order, String prefix) {
         Map<String, String> settings = new HashMap<>();
         order.values().forEach((key, value) -> {
             if (key.startsWith(prefix)) settings.put(key.substring(prefix.length()), value);

@@ -43,6 +43,10 @@ public final class Load {
             case "end-to-end" -> endToEnd(order);
             case "catch-up" -> catchUp(order);
             case "fleet" -> new Fleet((KafkaTopic) topic, order, values(order)).run();
+            case "jobs" -> new Jobs(topic.queue(order), order).run();
+            case "transactions" -> new Transactions((KafkaTopic) topic, order).small();
+            case "bulk" -> new Transactions((KafkaTopic) topic, order).bulk();
+            case "failover" -> new Transactions((KafkaTopic) topic, order).failover();
             case "delete" -> delete();
             default -> throw new IllegalArgumentException("unknown verb " + order.verb());
         };
@@ -124,7 +128,7 @@ public final class Load {
         try (var reader = topic.reader(order, false)) {
             long began = System.nanoTime();
             for (long read = 0; read < records; ) read += reader.read(stamp -> {});
-            return json(records, System.nanoTime() - began, new long[0]);
+            return json(records, 0, System.nanoTime() - began, new long[0]);
         }
     }
 
@@ -142,21 +146,21 @@ public final class Load {
         // Readers may see a record a moment after its acknowledgement.
         for (int tries = 0; stored < sent && tries < 100; tries++, stored = topic.stored()) Thread.sleep(20);
         if (stored != sent) throw new IllegalStateException(sent + " records were sent, and the server has " + stored);
-        return json(records, took, latencies.toArray());
+        return json(records, 0, took, latencies.toArray());
     }
 
-    /** With the field names of `caudal bench --output json`. */
-    private static String json(long records, long nanos, long[] latencies) {
+    /** With the field names of `caudal bench --output json`. With a `startedMillis` of 0, the costs are those of the whole order. */
+    static String json(long records, long startedMillis, long nanos, long[] latencies) {
         Arrays.sort(latencies);
-        return "{\"records\":%s,\"seconds\":%s,\"latency_us\":{\"p50\":%s,\"p99\":%s,\"p999\":%s}}"
-            .formatted(records, nanos / 1e9, micros(latencies, 0.5), micros(latencies, 0.99), micros(latencies, 0.999));
+        return "{\"records\":%s,\"started_ms\":%s,\"seconds\":%s,\"latency_us\":{\"p50\":%s,\"p99\":%s,\"p999\":%s}}"
+            .formatted(records, startedMillis, nanos / 1e9, micros(latencies, 0.5), micros(latencies, 0.99), micros(latencies, 0.999));
     }
 
     private static long micros(long[] sorted, double quantile) {
         return sorted.length == 0 ? 0 : sorted[(int) (sorted.length * quantile)] / 1000;
     }
 
-    private static long nanos(Order order) {
+    static long nanos(Order order) {
         return order.number("ms") * 1_000_000L;
     }
 

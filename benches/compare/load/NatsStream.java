@@ -6,7 +6,7 @@ final class NatsStream implements Topic {
     /** Records of one pull request; two requests are open at a time. */
     private static final int PULL_RECORDS = 4000;
 
-    private final String name;
+    final String name;
     private int port;
 
     NatsStream(Order order) throws IOException {
@@ -77,6 +77,11 @@ final class NatsStream implements Topic {
     }
 
     @Override
+    public JobQueue queue(Order order) throws IOException {
+        return new PullConsumer(this, order);
+    }
+
+    @Override
     public long stored() throws IOException {
         return numberAfter("\"messages\":", ask("STREAM.INFO", ""));
     }
@@ -86,7 +91,7 @@ final class NatsStream implements Topic {
         ask("STREAM.DELETE", "");
     }
 
-    private Wire connect() throws IOException {
+    Wire connect() throws IOException {
         return connect(port);
     }
 

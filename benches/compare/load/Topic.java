@@ -8,6 +8,10 @@ interface Topic {
     /** Starts at the first record. A reader that `follows` is set up for latency, any other for throughput. */
     Reader reader(Order order, boolean follows) throws Exception;
 
+    default JobQueue queue(Order order) throws Exception {
+        throw new UnsupportedOperationException("this system has no workload for jobs");
+    }
+
     /** How many records the server says it has. */
     long stored() throws Exception;
 

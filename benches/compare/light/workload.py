@@ -1,0 +1,58 @@
+"""One run of the light client on the local disk."""
+
+from contextlib import ExitStack
+
+from benches.cloud.load import SUSTAINED_SHARE, Period, fill
+from benches.compare.light.system import Arguments
+from benches.runner.deployment import Deployment
+from benches.runner.row import Sample
+from testbed import Broken
+
+# Far more than the tail that a shard reads by itself, and than a processor's caches.
+REPLAY_BYTES = 256 << 20
+LEAD_IN_SECONDS = 0.5
+
+
+def replayed_topic(deployment: Deployment, batch_records: int) -> str:
+    name = f"replayed-{batch_records}"
+    if name not in deployment.light.topics:
+        deployment.create_lasting_topic(name, 1)
+        fill(deployment, name, REPLAY_BYTES, batch_records)
+    return name
+
+
+def observe(deployment: Deployment, topic: str, arguments: Arguments, seconds: float) -> tuple[dict[str, float], Sample]:
+    """Returns the client's report, and the costs after the lead-in."""
+    with deployment.light.client(topic, arguments | {"seconds": seconds, "warm_up": LEAD_IN_SECONDS}) as client:
+        assert client.stdout
+        client.stdout.readline()
+        period = Period(deployment).end(seconds)
+        return deployment.light.report(client, 0), period.costs
+
+
+def replay(batch_records: int, deployment: Deployment, seconds: float) -> Sample:
+    topic = replayed_topic(deployment, batch_records)
+    with deployment.measuring():
+        report, costs = observe(deployment, topic, {"readers": 2}, seconds)
+    rate = report["replayed_bytes"] / seconds
+    return {"MB/s": rate / 1e6, "CPU": costs["broker cores"] * 1e6 / max(1, rate / 1024)} | costs
+
+
+def write(partitions: int, arguments: Arguments, has_replay: bool, deployment: Deployment, seconds: float) -> Sample:
+    replayed = replayed_topic(deployment, 16) if has_replay else None
+    # Readers start at offset 0, and large batches would fill the disk. Other rows write on, as production does.
+    needs_new_topic = "readers" in arguments or "records" in arguments
+    topic = deployment.create_topic(partitions) if needs_new_topic else deployment.row_topic(partitions)
+    with deployment.measuring(), ExitStack() as stack:
+        if replayed:
+            readers = stack.enter_context(deployment.light.client(replayed, {"readers": 4, "seconds": seconds, "warm_up": LEAD_IN_SECONDS}))
+        report, costs = observe(deployment, topic, arguments, seconds)
+        rate = report["delivered" if "readers" in arguments else "acknowledged"] / seconds
+        if not rate:
+            raise Broken(f"{deployment.light.label} completed no request in {seconds:g} s; raise --seconds")
+        sample = {"records/s": rate, "p50": report["p50"] / 1000, "p99": report["p99"] / 1000}
+        if replayed:
+            sample["replay MB/s"] = deployment.light.report(readers, 0)["replayed_bytes"] / 1e6 / seconds
+        else:
+            sample["CPU"] = costs["broker cores"] * 1e6 / rate
+    return sample | costs | {"sustained": report["acknowledged"] >= SUSTAINED_SHARE * arguments.get("rate", 0) * seconds}

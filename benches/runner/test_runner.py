@@ -1,0 +1,191 @@
+"""Tests the runner with fake systems: python3 -m benches.runner.test_runner"""
+
+import io
+import tempfile
+import unittest
+from contextlib import redirect_stderr, redirect_stdout
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+from benches.compare.packages import ROOT
+from benches.runner import chart, command, options, publish
+from benches.runner.loop import Loop, Timing
+from benches.runner.results import Comparison, Result
+from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, MEMORY_CAUDAL, SYNCED_KAFKA, Place, Row, Sample, System, Turn
+from testbed import Broken
+
+FIRST = Row("first", "a row", Mock(), ("MB/s",), table="one")
+SECOND, THIRD = replace(FIRST, name="second"), replace(FIRST, name="third", table="two")
+ROWS = [FIRST, SECOND, THIRD]
+PAGE = "".join(f"<!-- {name} is generated from here -->\nold {name}\n{publish.END}\n" for name in ("one", "two"))
+
+
+class FakeSystems:
+    """Each run takes a second."""
+
+    def __init__(self) -> None:
+        self.rates = {CAUDAL: 100, MEMORY_CAUDAL: 210, KAFKA: 200, SYNCED_KAFKA: 10}
+        self.cold_runs = 0
+        # By the number of the run, from 1.
+        self.errors: dict[int, BaseException] = {}
+        self.turns: list[Turn] = []
+
+    def run(self, turn: Turn) -> Sample:
+        self.turns.append(turn)
+        if error := self.errors.pop(len(self.turns), None):
+            raise error
+        is_cold = turn.system == KAFKA and self.cold_runs > 0
+        self.cold_runs -= is_cold
+        return {"MB/s": self.rates.get(turn.system, 125) + len(turn.settings), "JIT cores": is_cold}
+
+    def loop(self, warm: float = 0, rewarm: float = 0) -> Loop:
+        return Loop(self.run, Timing(3, 2, warm, rewarm, trial_seconds=1), lambda: len(self.turns))
+
+    def warm_ups(self) -> list[System]:
+        return [turn.system for turn in self.turns if turn.is_warm_up]
+
+
+class Case(unittest.TestCase):
+    def setUp(self) -> None:
+        self.systems = FakeSystems()
+        self.enterContext(redirect_stderr(io.StringIO()))
+
+
+class Turns(Case):
+    def test_each_repeat_runs_every_system_and_begins_with_another(self) -> None:
+        self.systems.loop().measure(FIRST)
+        order = [turn.system for turn in self.systems.turns]
+        self.assertEqual(len(set(order[::4])), 3)
+        for start in (0, 4, 8):
+            self.assertCountEqual(order[start : start + 4], EACH_DURABILITY)
+
+    def test_kafka_warms_up_until_its_compilers_are_idle(self) -> None:
+        self.systems.cold_runs = 2
+        result = self.systems.loop(warm=60).measure(FIRST)
+        self.assertEqual(self.systems.warm_ups(), [KAFKA, SYNCED_KAFKA, KAFKA, KAFKA])
+        self.assertEqual(result.series(KAFKA, "JIT cores"), [0, 0, 0])
+
+    def test_a_row_that_was_warmed_up_ahead_is_measured_at_once(self) -> None:
+        loop = self.systems.loop(warm=60)
+        loop.warm_up_ahead(ROWS, must_stop=lambda: bool(self.systems.turns))
+        loop.measure(FIRST)
+        self.assertEqual(len(self.systems.warm_ups()), 2)
+        loop.measure(SECOND)
+        self.assertEqual(len(self.systems.warm_ups()), 4)
+
+    def test_a_cold_run_is_repeated(self) -> None:
+        self.systems.cold_runs = 2
+        self.assertEqual(self.systems.loop(rewarm=5).measure(FIRST).series(KAFKA, "JIT cores"), [0, 0, 0])
+
+    def test_a_kafka_that_stays_cold_has_no_ratio(self) -> None:
+        self.systems.cold_runs = 1000
+        result = self.systems.loop(warm=5, rewarm=5).measure(FIRST)
+        self.assertIn("| 100 | 210 | not warm | 10 | 10 (10 to 10), Caudal |", publish.main_table([(FIRST, result)]))
+        self.assertFalse(result.is_complete(FIRST))
+
+    def test_caudal_gets_the_settings_that_are_best_for_kafka(self) -> None:
+        result = self.systems.loop().measure(replace(FIRST, settings={KAFKA: ["slow", "fastest", "fast"]}))
+        self.assertEqual(set(result.settings.values()), {"fastest"})
+        self.assertEqual({turn.system for turn in self.systems.turns if turn.seconds == 1}, {KAFKA, SYNCED_KAFKA})
+
+    def test_a_failed_system_loses_its_samples_and_the_others_continue(self) -> None:
+        self.systems.errors[5] = Broken("lost a record")
+        result = self.systems.loop().measure(FIRST)
+        self.assertEqual(result.failed, {MEMORY_CAUDAL.label: "lost a record"})
+        self.assertEqual([len(result.series(system, "MB/s")) for system in EACH_DURABILITY], [3, 0, 3, 3])
+
+
+class Verdicts(Case):
+    def test_a_small_or_disputed_difference_is_a_tie(self) -> None:
+        self.assertTrue(Comparison([12, 12], [10, 10], True).is_tie)
+        self.assertTrue(Comparison([20, 20, 9], [10, 10, 10], True).is_tie)
+
+    def test_the_lower_latency_is_ahead(self) -> None:
+        self.assertEqual(publish.ratio_cell(Comparison([1, 3], [4, 4], False)), "0.50 (0.25 to 0.75), Caudal")
+
+    def test_three_kafka_brokers_get_the_better_of_both_jit_modes(self) -> None:
+        row = replace(FIRST, place=Place(3))
+        saved: dict[str, Result] = {"first": self.systems.loop().measure(row)}
+        self.assertRaises(publish.Unpublishable, publish.result_of, row, saved)
+        self.systems.rates[KAFKA] = 300
+        saved["first, C1"] = self.systems.loop().measure(row)
+        self.assertIs(publish.result_of(row, saved), saved["first, C1"])
+
+    def test_the_chart_adds_the_largest_loss_at_equal_durability(self) -> None:
+        measured = []
+        for row, rate in zip(ROWS, (210, 50, 100)):
+            self.systems.rates[MEMORY_CAUDAL] = rate
+            measured.append((row, self.systems.loop().measure(row)))
+        self.assertEqual(chart.select(measured[:1]), [])
+        [group] = chart.select(measured)
+        self.assertEqual([bar.advantage for bar in group.bars.values()], [10, 0.25])
+        self.assertIn("4.0 ×", chart.draw([group]))
+
+    def test_the_page_and_the_chart_match_the_published_rows(self) -> None:
+        page = (ROOT / "docs/reference/benchmarks.md").read_text("utf-8")
+        for row in command.PUBLISHED:
+            self.assertEqual(page.count(f"<!-- {row.table} is generated"), 1, row.table)
+        self.assertLessEqual(set(chart.ROWS), {row.name for row in command.PUBLISHED})
+
+
+class Commands(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.page = Path(self.enterContext(tempfile.TemporaryDirectory()), "page.md")
+        self.page.write_text(PAGE)
+        lab = Mock(return_value=Mock(run=self.systems.run))
+        self.enterContext(patch.multiple(command, Lab=lab, PUBLISHED=ROWS, prepare=Mock(return_value=None), output=Mock(return_value="caudal 1")))
+
+    def command(self, arguments: str) -> str:
+        self.systems.turns.clear()
+        parser = options.parser("fake", "", ROWS, seconds=1)
+        parser.set_defaults(caudal=Path("caudal"), work=self.page.parent, page=self.page, warm=0, repeats=1)
+        with redirect_stdout(io.StringIO()) as printed:
+            command.run(parser, parser.parse_args(arguments.split()), ROWS)
+        return printed.getvalue()
+
+    def assert_page_has(self, text: str) -> None:
+        self.assertIn(text, " ".join(self.page.read_text("utf-8").split()))
+
+    def test_a_table_has_three_columns_and_names_its_build(self) -> None:
+        self.command("--publish --build profile-guided")
+        self.assert_page_has("| 0.50 (0.50 to 0.50), Kafka | 1.1 (1.1 to 1.1), tie | 10 (10 to 10), Caudal |")
+        self.assert_page_has("a profile-guided build")
+
+    def test_a_table_without_all_its_rows_is_unchanged(self) -> None:
+        self.command("--publish --skip second")
+        self.assert_page_has("old one")
+        self.assert_page_has("`third`")
+
+    def test_an_interrupted_run_is_published_and_continued(self) -> None:
+        self.systems.errors[10] = KeyboardInterrupt()
+        self.assertRaises(KeyboardInterrupt, self.command, "--publish")
+        self.assert_page_has("`second`")
+        self.command("--resume")
+        self.assertEqual({turn.row.name for turn in self.systems.turns}, {"third"})
+
+    def test_the_results_of_another_build_are_not_continued(self) -> None:
+        self.command("")
+        self.command("--resume --build profile-guided")
+        self.assertEqual(len(self.systems.turns), 12)
+
+    def test_a_failure_is_marked_and_fails_the_command(self) -> None:
+        self.systems.errors[1] = Broken("crashed")
+        self.assertRaisesRegex(SystemExit, "Caudal in first", self.command, "--publish")
+        self.assert_page_has("| failed |")
+        self.command("--resume")
+        self.assertEqual({turn.row.name for turn in self.systems.turns}, {"first"})
+
+    def test_an_experiment_is_never_published(self) -> None:
+        self.command("--no-kafka")
+        self.command("--publish-only")
+        self.assertEqual(self.page.read_text(), PAGE)
+
+    def test_a_baseline_costs_one_more_run(self) -> None:
+        self.assertIn("| 125 | 100 | 0.8 | **worse** |", self.command("--only first --baseline old"))
+        self.assertEqual(len(self.systems.turns), 5)
+
+
+if __name__ == "__main__":
+    unittest.main()
