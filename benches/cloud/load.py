@@ -121,4 +121,4 @@ def fill_journal(deployment: Deployment) -> None:
     """A busy broker overwrites its journal's files, but a new one extends them first, which takes more writes."""
     if isinstance(deployment.servers, Caudal):
         deployment.create_lasting_topic("journal", 16)
-        fill(deployment, "journal", JOURNAL_FILL_BYTES, records=4, width=16, window=2)
+        fill(deployment, "journal", JOURNAL_FILL_BYTES, records=4, width=16, window=8)

@@ -61,9 +61,9 @@ def jobs(name: str, title: str, order: str, metrics: tuple[str, ...], linger: in
 
 
 def job_cost(name: str, partitions: int, workers: int) -> Row:
-    """The load is fixed and only the broker's CPU time counts, so the client needs no warm-up."""
+    """This load is too light to warm up the client, which the busier rows do."""
     title = f"{partitions} partitions, {workers} workers"
-    row = jobs(f"job-cost-{name}", title, f"workers={workers} take=1", ("CPU", "jobs/s"), rate=200, partitions=partitions)
+    row = jobs(f"job-cost-{name}", title, f"workers={workers} take=1", ("CPU", "jobs/s"), rate=100, partitions=partitions)
     return replace(row, systems=(CAUDAL,), table="the cost of a job", warm_up_seconds=0)
 
 
