@@ -32,6 +32,8 @@ class JavaLoad:
         with open(log, "w") as errors:
             pipe = subprocess.PIPE
             self.process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=errors, text=True, preexec_fn=lifeline.tie)
+        # Until its compiler threads exist, the JVM would look warm.
+        self.ask("ping")
 
     def create(self, servers: Servers, topic: str, synced: bool, partitions: int = 1, tls: bool = False) -> None:
         settings = " ".join(f"topic:{setting}" for setting in servers.topic_settings(synced))

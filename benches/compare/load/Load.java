@@ -37,6 +37,7 @@ public final class Load {
 
     private String answer(Order order) throws Exception {
         return switch (order.verb()) {
+            case "ping" -> "{}";
             case "create" -> create(order);
             case "pipelined" -> pipelined(order);
             case "one-in-flight" -> oneInFlight(order);
