@@ -12,7 +12,7 @@ use caudal_harness::suite::size;
 use caudal_harness::{Broker, Cli, Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_proto::batch::Codec;
-use caudal_proto::v1::{FetchFormat, OffsetAnchor};
+use caudal_proto::v1::FetchFormat;
 use caudal_tests::api::{Api, Stage};
 use caudal_tests::batches::batch;
 use caudal_tests::beside::own_memory;
@@ -62,8 +62,12 @@ async fn stage(memory_mib: u64, shards: u32, stall_timeout: &str) -> Stage {
     stage
 }
 
-/// Runs the loads until each has begun a request, and for some seconds more.
-async fn peak_under(broker: &Broker, loads: &[Load], seconds: u64) -> Peak {
+async fn seconds(count: u64) {
+    wait::pause_async(Duration::from_secs(count)).await;
+}
+
+/// Runs the loads until each has begun a request, and then for as long as `period` takes.
+async fn peak_under(broker: &Broker, loads: &[Load], period: impl Future<Output = ()>) -> Peak {
     let sockets = Sockets::of(broker);
     let is_over = Arc::new(AtomicBool::new(false));
     let (process, sampler_is_over) = (broker.pid(), Arc::clone(&is_over));
@@ -88,7 +92,7 @@ async fn peak_under(broker: &Broker, loads: &[Load], seconds: u64) -> Peak {
     for load in loads {
         wait::until(load.name, || wait::that(load.requests.load(Ordering::Relaxed), |sent| *sent > 0));
     }
-    wait::pause_async(Duration::from_secs(seconds)).await;
+    period.await;
     assert!(clients.try_join_next().is_none(), "a client has panicked");
     clients.shutdown().await;
     is_over.store(true, Ordering::Relaxed);
@@ -109,20 +113,25 @@ async fn stays_below(memory_mib: u64, shards: u32) {
     let loads = loads::all(&stage);
     // Together the loads delay each other, so the full form also runs each alone.
     for load in loads.chunks(1).take(size(0, loads.len())) {
-        assert_within(memory_mib, load[0].name, &peak_under(&stage, load, 4).await);
+        assert_within(memory_mib, load[0].name, &peak_under(&stage, load, seconds(4)).await);
     }
-    assert_within(memory_mib, "all loads", &peak_under(&stage, &loads, size(6, 30)).await);
+    let written = || {
+        scrape(&stage).get(r#"caudal_topic_produced_records_total{topic="plain"}"#).copied().unwrap_or(0.0)
+    };
+    let before = written();
+    let period = async {
+        seconds(size(6, 30)).await;
+        wait::until("overload does not stop all writes", || {
+            wait::that(written(), |records| *records > before)
+        });
+    };
+    assert_within(memory_mib, "all loads", &peak_under(&stage, &loads, period).await);
 
     wait::until("the budgets are free again", || {
         let metrics = scrape(&stage);
         let used = |name| metrics[&format!("caudal_budget_used{{budget=\"broker_{name}_bytes\"}}")];
         wait::equal(["request", "write", "response", "window"].map(used), [0.0; 4])
     });
-    let mut records = 0;
-    for partition in 0..PARTITIONS {
-        records += stage.api.offset("plain", partition, OffsetAnchor::End).await;
-    }
-    assert!(records > 0, "overload must not stop all writes");
     stage.api.send_values("large", 0, &["after"]).await;
 }
 
@@ -136,7 +145,7 @@ async fn idle_senders_and_greedy_producers_fit_the_smallest_container() {
     let count = size(300, 1000);
     let stage = stage(256, 2, "stall_timeout_ms=30000").await;
     let _idle = connections::idle_senders(&stage, "grpc", false, size(30, 1000)).await;
-    let peak = peak_under(&stage, &[loads::kafka_producers(count)], size(4, 20)).await;
+    let peak = peak_under(&stage, &[loads::kafka_producers(count)], seconds(size(4, 20))).await;
     eprintln!("256 MiB, idle senders and greedy producers: {peak:?}");
     // So many connections need memory beyond the setting, but must fit into the container.
     assert!(peak.sum < 512, "{peak:?}");
