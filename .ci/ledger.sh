@@ -36,12 +36,13 @@ size_of() {
     echo $((10#${BASH_REMATCH[3]} - 10#${BASH_REMATCH[2]:-0}))
 }
 
-# rounds VARIABLE DEFAULT: exports the variable that says how much work a part does. A pass with less than the default is not recorded.
+# rounds VARIABLE DEFAULT [MINIMUM]: exports the variable that says how much work a part does. A pass with less than the minimum,
+# or than the default if there is none, is not recorded.
 rounds() {
     local size
     export "$1=${!1:-$2}"
     size=$(size_of "${!1}")
-    if [ "$size" -ge "$(size_of "$2")" ]; then echo "$1=${!1}" >>"$scratch/rounds"; fi
+    if [ "$size" -ge "$(size_of "${3:-$2}")" ]; then echo "$1=${!1}" >>"$scratch/rounds"; fi
 }
 
 # Prints the caller's variables that can narrow a check, replace a binary or rewrite the expected results. Unknown ones count too.

@@ -86,6 +86,12 @@ class LedgerTest(unittest.TestCase):
         self.execute("CAUDAL_ROUNDS=100 CAUDAL_SEEDS=50..60 .ci/long")
         self.assertEqual(self.ledger()["a"][3], "CAUDAL_ROUNDS=100,CAUDAL_SEEDS=50..60")
 
+    def test_a_part_with_a_minimum_records_fewer_rounds_than_its_default(self) -> None:
+        self.declare(a="rounds CAUDAL_ROUNDS 20 3")
+        self.assert_not_recorded("CAUDAL_ROUNDS=2 .ci/long", "CAUDAL_ROUNDS")
+        self.execute("CAUDAL_ROUNDS=3 .ci/long")
+        self.assertEqual(self.ledger()["a"][3], "CAUDAL_ROUNDS=3")
+
     def test_stale_runs_new_parts_and_then_the_oldest_that_fit_without_needing_their_commits(self) -> None:
         passes = (("removed", 2019, 1), ("recent", 2022, 1), ("old", 2021, 1), ("slow", 2020, 601))
         ledger = "".join(f"{name} {year}-01-01T00:00:00Z abc {seconds} 1\n" for name, year, seconds in passes)
