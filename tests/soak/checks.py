@@ -6,7 +6,7 @@ import math
 from collections import Counter
 
 from tests.faults import transaction_check
-from tests.soak import http_load, log_load, queue_load
+from tests.soak import delayed_load, http_load, log_load, queue_load
 
 
 def by_partition(records):
@@ -30,6 +30,7 @@ class Checks:
             "transactions": (self.atomicity, log_load.TOPIC in view.records and view.is_complete),
             "offsets": (self.offsets, view.offsets is not None),
             "queue": (self.unfinished_tasks, view.waiting is not None),
+            "deliveries": (self.deliveries, view.deliveries is not None),
             "responses": (self.responses, http_load.TOPIC in view.records),
             "follower fetching": (self.follower_fetching, view.from_followers is not None),
             "objects": (self.repairs, view.objects is not None),
@@ -54,6 +55,22 @@ class Checks:
             if found != (expected if view.is_complete else expected[: len(found)]):
                 first = next(pair for pair in itertools.zip_longest(found, expected) if pair[0] != pair[1])
                 yield f"misplaced: found {first[0]!s:.120}, where the follower read {first[1]!s:.120}"
+
+    def deliveries(self, view):
+        """Each job of the input arrives, and not early. It may arrive again, but every delivery names the same original record."""
+        sources = {record.value: f"{delayed_load.TOPIC}:{record.partition}:{record.offset}" for record in view.records[delayed_load.TOPIC]}
+        yield from (f"not delivered: {job}" for job in delayed_load.undelivered(sources, view.deliveries))
+        for delivery in view.deliveries:
+            if delivery.job not in sources:
+                # A backup under load may copy the target later than the input.
+                if view.is_complete or delivery.job not in self.writes[delayed_load.TOPIC].sent_at:
+                    yield f"not written: {delivery}"
+                continue
+            due = delayed_load.due_ms(delivery.job)
+            if delivery.timestamp_ms < due - delayed_load.TIMESTAMP_ERROR_MS or delivery.received_ms < due - delayed_load.CLOCK_ERROR_MS:
+                yield f"early: {delivery}"
+            if delivery.headers != {"__delay.due": str(due), "__delay.source": sources[delivery.job]}:
+                yield f"wrong headers: {delivery}"
 
     def responses(self, view):
         """Each record is where its HTTP response said, even if a retry has stored it elsewhere too."""

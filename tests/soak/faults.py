@@ -10,6 +10,7 @@ from testbed import Broken, buckets
 from tests.faults import mixed_load, netcuts
 from tests.soak import log_load
 from tests.soak.degraded import DegradedFaults
+from tests.soak.sectors import BadSectors
 from tests.soak.site import DEAD_AFTER, LOCAL_RETENTION
 from tests.tiered import objects
 
@@ -33,12 +34,13 @@ class Faults:
         # The original contents of the deleted objects, by name.
         self.deleted = {}
         self.degraded = DegradedFaults(site, self.rng, wait_for_progress)
+        self.sectors = BadSectors(site, self.rng, wait_for_progress)
 
     def round(self):
         """Each kind of fault, in a random order. A round adds one broker to the four, and removes one."""
         kinds = [self.kill, self.kill, self.pause, self.pause, self.partition, self.partition, self.partition, self.absence]
         kinds += [self.wipe, self.add, self.remove, self.outage, self.delete_objects, self.kill_all, self.kill_copies]
-        kinds += self.degraded.kinds()
+        kinds += self.degraded.kinds() + self.sectors.kinds()
         return self.rng.sample(kinds, len(kinds))
 
     def inject(self, fault):
@@ -48,7 +50,7 @@ class Faults:
         self.counts[fault.__name__] += 1
         # Losing a second copy of the data before the first one is replaced would excuse a loss.
         # Likewise, a broker that half works may stop the clients only if another one has yet to recover.
-        if fault in (self.wipe, self.remove, self.add, self.delete_objects, self.kill_copies, *self.degraded.kinds()):
+        if fault in (self.wipe, self.remove, self.add, self.delete_objects, self.kill_copies, *self.degraded.kinds(), *self.sectors.kinds()):
             self.cluster.wait_until_well()
         is_brief = fault in (self.kill, self.kill_all, self.pause, self.partition, self.wipe)
         state = self.site.gateway.state = self.rng.choice(OUTAGES) if is_brief and self.rng.random() < 0.3 else "up"

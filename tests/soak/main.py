@@ -23,7 +23,7 @@ from benches.cloud import models
 from testbed import Broken, lifeline, wait_until
 from testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
-from tests.soak import copies, growth, log_load, planted, slow_readers, views
+from tests.soak import copies, delayed_load, growth, log_load, planted, slow_readers, views
 from tests.soak.checks import Checks
 from tests.soak.cloud_load import KinesisLoad, PubsubLoad
 from tests.soak.faults import Faults
@@ -40,10 +40,10 @@ LEVELLING_MINUTES = 30
 class Soak:
     def __init__(self, site, seed):
         self.site, self.began = site, time.monotonic()
-        self.log, self.queue = log_load.LogLoad(site), QueueLoad(site)
-        self.producers = [self.log, self.queue, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
+        self.log, self.queue, self.delayed = log_load.LogLoad(site), QueueLoad(site), delayed_load.DelayedLoad(site)
+        self.producers = [self.log, self.queue, self.delayed, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
         self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
-        self.topics = [*self.writes, log_load.TABLE, slow_readers.TOPIC, "__audit"]
+        self.topics = [*self.writes, log_load.TABLE, slow_readers.TOPIC, delayed_load.TARGET, delayed_load.WAITING, "__audit"]
         self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups)]
         self.readers, self.lake, self.standby, _ = self.copies
         self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program], self.wait_for_progress)
@@ -122,9 +122,11 @@ class Soak:
         door.must("cluster", "scrub", "--timeout", "60s")
         source = views.View("cluster", views.read_topics(door, [*self.writes, log_load.TABLE]), offsets=views.read_offsets(door))
         found = [view for copy in self.copies for view in copy.views(source)]
+        found[0].deliveries = self.delayed.deliveries
+        source.deliveries = delayed_load.read_target(door, source.records)
         source.waiting = views.drain_queue(door)
         tiered_topics = [topic for topic, writes in self.writes.items() if writes.retention == math.inf]
-        return [*found, source, copies.recover_from_bucket(self.site, tiered_topics, self.faults.deleted)]
+        return [*found, *self.faults.sectors.views, source, copies.recover_from_bucket(self.site, tiered_topics, self.faults.deleted)]
 
     def history_violations(self, view):
         """`check-history` also checks the order and the acknowledged offsets of the plain records. Without one, it must fail."""
@@ -156,7 +158,7 @@ class Soak:
         checks = Checks(self.writes, self.log, self.queue, self.faults.deleted, taken[0])
         for view in taken:
             violations += checks.violations(view)
-        sizes = (f"{view.name} {sum(map(len, view.records.values())):,}" for view in taken if view not in self.readers.scans)
+        sizes = (f"{view.name} {sum(map(len, view.records.values())):,}" for view in taken if view.began > -math.inf)
         self.say(f"checked {len(self.readers.scans)} cold reads, and the records of: {', '.join(sizes)}")
         violations += self.history_violations(taken[0])
         violations += [f"a valid write was rejected: {it}" for writes in self.writes.values() for it in writes.rejections[:10]]
@@ -165,7 +167,7 @@ class Soak:
         if violations:
             raise Broken("\n".join(violations))
         transaction_check.self_test()
-        self.say(f"the checks found all {planted.prove(checks, taken)} planted violations")
+        self.say(f"the checks found all {planted.prove(checks, taken) + planted.prove_repairs(self.faults.sectors.repairs)} planted violations")
         acknowledged = {topic: len(writes.acknowledged_at) for topic, writes in self.writes.items()}
         self.say(f"passed: acknowledged {acknowledged}, transactions {dict(Counter(one.outcome for one in checks.transactions))}")
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from testbed import Broken
-from tests.soak import http_load, log_load, queue_load
+from tests.soak import delayed_load, http_load, log_load, queue_load, sectors
 
 
 def with_records(view, topic, records):
@@ -47,6 +47,20 @@ def in_queue(_checks, view, _name):
     yield "skipped", replace(with_records(view, queue_load.DEAD, []), waiting=set())
 
 
+def in_deliveries(_checks, view, _name):
+    job = view.records[delayed_load.TOPIC][0].value
+    first, due = next(it for it in view.deliveries if it.job == job), delayed_load.due_ms(job)
+
+    def repeated(**changes):
+        return replace(view, deliveries=[*view.deliveries, first._replace(**changes)])
+
+    yield "not delivered", replace(view, deliveries=[it for it in view.deliveries if it.job != job])
+    yield "not written", repeated(job="invented")
+    yield "early", repeated(timestamp_ms=due - delayed_load.TIMESTAMP_ERROR_MS - 1)
+    yield "early", repeated(received_ms=due - delayed_load.CLOCK_ERROR_MS - 1)
+    yield "wrong headers", repeated(headers=first.headers | {"__delay.source": f"{delayed_load.WAITING}:0:0"})
+
+
 def in_responses(checks, view, _name):
     if checks.writes[http_load.TOPIC].required(view):
         yield "wrong response", with_records(view, http_load.TOPIC, [it._replace(offset=it.offset + 1) for it in view.records[http_load.TOPIC]])
@@ -61,7 +75,7 @@ def in_objects(_checks, view, _name):
     yield "not repaired", replace(view, objects={name: contents[:-1] for name, contents in view.objects.items()})
 
 
-PLANTS = {log_load.TABLE: in_table, "transactions": in_transactions, "offsets": in_offsets, "queue": in_queue}
+PLANTS = {log_load.TABLE: in_table, "transactions": in_transactions, "offsets": in_offsets, "queue": in_queue, "deliveries": in_deliveries}
 PLANTS |= {"responses": in_responses, "follower fetching": in_follower_fetching, "objects": in_objects}
 
 
@@ -75,3 +89,18 @@ def prove(checks, views):
                     raise Broken(f"the check {name} of the view {view.name} does not notice a planted violation: {kind}")
                 count += 1
     return count
+
+
+def in_repair(repair):
+    yield "not reported", repair._replace(log="")
+    yield "not reported", repair._replace(path=repair.path.with_stem("0"))
+    yield "not repaired", repair._replace(present=bytes(sectors.SECTOR))
+
+
+def prove_repairs(repairs):
+    """The same for the repairs of bad sectors."""
+    plants = [plant for repair in repairs for plant in in_repair(repair)]
+    for kind, altered in plants:
+        if not any(violation.startswith(f"{kind}:") for violation in sectors.violations(altered)):
+            raise Broken(f"the check of bad sectors does not notice a planted violation: {kind}")
+    return len(plants)

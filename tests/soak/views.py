@@ -7,7 +7,7 @@ from collections import namedtuple
 from dataclasses import dataclass, field
 
 from testbed import Remote
-from tests.soak import log_load, queue_load, schema_load
+from tests.soak import delayed_load, log_load, queue_load, schema_load
 from tests.soak.site import USER
 
 Record = namedtuple("Record", "partition offset key value")
@@ -27,6 +27,8 @@ class View:
     # By group, and what the queue still delivers; None if the view has no positions.
     offsets: dict[str, int] | None = None
     waiting: set[str] | None = None
+    # The records in the target of the forwarding queue.
+    deliveries: list[delayed_load.Delivery] | None = None
     # Of a consumer with a rack: how many records it received from follower replicas, in each interval of its statistics.
     from_followers: list[int] | None = None
     # Of the bucket: the present contents of the objects that a fault deleted, by name.
@@ -64,4 +66,4 @@ def read_copy(name, cluster, topics, **times):
     door = Remote(cluster.binary, cluster.address)
     door.patience = cluster.patience
     records = read_topics(door, [*topics, log_load.TABLE], "--profile", USER, "--brokers", cluster.address)
-    return View(name, records, offsets=read_offsets(door), waiting=drain_queue(door), **times)
+    return View(name, records, offsets=read_offsets(door), waiting=drain_queue(door), deliveries=delayed_load.read_target(door, records), **times)
