@@ -19,8 +19,12 @@ def observe(work: Callable[[], Report], deployment: Deployment, load: CaudalBenc
     records = report["records"]
     sample = {rate_unit: records / report["seconds"] if records else 0, "sustained": records == report.get("scheduled", records)}
     for name in ("p50", "p99", "p99.9"):
-        # A system that is too slow to reach the first measured record has no finite latency.
-        sample[name] = report["latency_us"][name.replace(".", "")] / 1000 if records else math.inf
+        if not records:
+            # A system that is too slow to reach the first measured record has no finite latency.
+            sample[name] = math.inf
+        elif microseconds := report["latency_us"][name.replace(".", "")]:
+            # Workloads that do not measure latency report 0.
+            sample[name] = microseconds / 1000
     return sample | costs
 
 

@@ -67,8 +67,12 @@ def other_clients_table(measured: Measured) -> str:
     return table(["with other clients", "unit", *(system.label for system in others)], lines)
 
 
+def lacks_cpu(result: Result, system: System) -> bool:
+    return median(result.series(system, "idle cores") or [1]) < IDLE_CORES_MIN
+
+
 def caveats(measured: Measured) -> str:
-    quiet, cold, overloaded, sentences = [], [], [], []
+    quiet, cold, overloaded, saturated, sentences = [], [], [], [], []
     for row, result in measured:
         for system in row.systems:
             quiet += result.series(system, "quiet")
@@ -76,6 +80,10 @@ def caveats(measured: Measured) -> str:
                 cold.append(f"`{row.name}` on {system.label} ({median(result.series(system, 'JIT cores')) * 100:.0f} %)")
             if not all(result.series(system, "sustained")):
                 overloaded.append(f"`{row.name}` on {system.label}")
+            if row.place.is_cloud and lacks_cpu(result, system):
+                saturated.append(f"`{row.name}` on {system.label}")
+    if saturated:
+        sentences.append(f"The cores were saturated, so the CPU may have limited {'; '.join(saturated)}.")
     if not all(quiet):
         sentences.append(f"The machine was not quiet before {quiet.count(False)} of {len(quiet)} runs.")
     if cold:
@@ -97,7 +105,7 @@ def result_of(row: Row, saved: dict[str, Result]) -> Result:
         raise Unpublishable(f"{row.name} needs a warm result with --kafka-c1, and one without")
     choose = max if more_is_better(metric) else min
     best = choose(modes, key=lambda result: median(result.series(KAFKA, metric)))
-    if any(median(best.series(kafka, "idle cores") or [1]) < IDLE_CORES_MIN for kafka in (KAFKA, SYNCED_KAFKA)):
+    if any(lacks_cpu(best, kafka) for kafka in (KAFKA, SYNCED_KAFKA)):
         raise Unpublishable(f"Kafka was limited by the CPU in {row.name}")
     return best
 

@@ -128,6 +128,11 @@ class Verdicts(Case):
             self.assertEqual(page.count(f"<!-- {row.table} is generated"), 1, row.table)
         self.assertLessEqual(set(chart.ROWS), {row.name for row in command.PUBLISHED})
 
+    def test_a_cloud_row_names_the_systems_that_had_no_idle_core(self) -> None:
+        result = Result(samples={CAUDAL.label: [{"idle cores": 0.1}], KAFKA.label: [{"idle cores": 1}]})
+        text = publish.caveats([(replace(FIRST, place=Place(is_cloud=True)), result)])
+        self.assertEqual(text, "The cores were saturated, so the CPU may have limited `first` on Caudal.")
+
 
 class Commands(Case):
     def setUp(self) -> None:
