@@ -55,7 +55,8 @@ class JavaLoad:
         print(order, file=self.process.stdin, flush=True)
         answered, _, _ = select.select([self.process.stdout], [], [], PATIENCE)
         if not answered or not (line := self.process.stdout.readline()):
-            raise Broken(f"the load program did not answer `{order}`:\n{self.log.read_text()[-3000:]}")
+            what = "exited" if answered else f"timed out after {PATIENCE} s"
+            raise Broken(f"the Java client {what} in `{order}`\n{self.log.read_text()[-3000:]}")
         report: Report = json.loads(line)
         return report
 

@@ -67,8 +67,18 @@ def warm_up_until(signal: Path, loop: Loop, rows: list[Row]) -> None:
         time.sleep(0.5)
 
 
+def log_versions(builds: dict[str, Path]) -> None:
+    for name, binary in builds.items():
+        log(f"{name or CAUDAL.label} is {binary}: {output(binary, '--version').strip()}")
+
+
 def measure(rows: list[Row], options: argparse.Namespace, saved: Saved, measured: Measured) -> None:
     """Adds each result to `saved` and `measured` at once, so that an interrupt loses only the current row."""
+    binaries = {CAUDAL.build: options.caudal, "before": options.before, **baselines(options)}
+    builds = {name: binary.absolute() for name, binary in binaries.items() if binary}
+    if not options.start_when:
+        # A wrong path must not wait for the downloads.
+        log_versions(builds)
     work = options.work.resolve()
     work.mkdir(parents=True, exist_ok=True)
     packages = prepare(rows, work)
@@ -77,17 +87,15 @@ def measure(rows: list[Row], options: argparse.Namespace, saved: Saved, measured
     for selected in rows:
         row = replace(selected, systems=tuple(system for system in selected.systems if system.product not in missing))
         if options.resume and (result := saved.reusable(row, describe_setup(options))):
+            log(f"{row.name} has a saved result")
             measured.append((row, result))
         elif row.systems:
             pending.append(row)
-    binaries = {CAUDAL.build: options.caudal, "before": options.before, **baselines(options)}
-    builds = {name: binary.absolute() for name, binary in binaries.items() if binary}
     with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Lab(builds, packages, Path(scratch), options.profile)) as lab:
         loop = Loop(lab.run, timing(options))
         if options.start_when:
             warm_up_until(options.start_when, loop, pending)
-        for name, binary in builds.items():
-            log(f"{name or CAUDAL.label} is {binary}: {output(binary, '--version').strip()}")
+            log_versions(builds)
         setup, context = describe_setup(options), describe_context(packages)
         for row in pending:
             result = replace(loop.measure(row), setup=setup, context=context)
@@ -114,5 +122,8 @@ def run(parser: argparse.ArgumentParser, options: argparse.Namespace, rows: list
     finally:
         if measured:
             print(report.render(measured), flush=True)
+        finished = {row.name for row, _ in measured}
+        if finished and (omitted := [row.name for row in rows if row.name not in finished]):
+            log(f"these rows were not measured: {', '.join(omitted)}. Continue with --resume")
     if failed := [f"{label} in {row.name}" for row, result in measured for label in result.failed]:
         sys.exit(f"error: these systems failed: {'; '.join(failed)}. Repeat their rows with --resume")

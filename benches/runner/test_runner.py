@@ -165,7 +165,9 @@ class Commands(Case):
 
     def test_an_interrupted_run_is_published_and_continued(self) -> None:
         self.systems.errors[10] = KeyboardInterrupt()
-        self.assertRaises(KeyboardInterrupt, self.command, "--publish")
+        with redirect_stderr(io.StringIO()) as progress:
+            self.assertRaises(KeyboardInterrupt, self.command, "--publish")
+        self.assertIn("not measured: third.", progress.getvalue())
         self.assert_page_has("`second`")
         self.command("--resume")
         self.assertEqual({turn.row.name for turn in self.systems.turns}, {"third"})
@@ -181,6 +183,11 @@ class Commands(Case):
         self.assert_page_has("| failed |")
         self.command("--resume")
         self.assertEqual({turn.row.name for turn in self.systems.turns}, {"first"})
+
+    def test_a_wrong_binary_fails_before_the_downloads(self) -> None:
+        with patch.object(command, "output", side_effect=OSError("no such file")), patch.object(command, "prepare") as prepare:
+            self.assertRaisesRegex(SystemExit, "no such file", self.command, "")
+        prepare.assert_not_called()
 
     def test_an_experiment_is_never_published(self) -> None:
         self.command("--no-kafka")
