@@ -51,9 +51,9 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - name: Install Rust
-        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component llvm-tools
       - name: Build the archive and the Debian package
-        run: packages/release.sh "$RUNNER_TEMP/dist"
+        run: PGO=1 packages/release.sh "$RUNNER_TEMP/dist"
       - name: Try the archive and the Debian package
         run: |
           tar -xzf "$RUNNER_TEMP"/dist/*.tar.gz -C "$RUNNER_TEMP"
