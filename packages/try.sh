@@ -6,6 +6,8 @@
 # usage: try.sh BINARY LAKE_BINARY
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# The caller's own client settings must not apply.
+unset CAUDAL_PROFILE CAUDAL_BROKERS CAUDAL_CLUSTER_KEY
 
 # A machine that is a container itself may allow none of this.
 possible() {
