@@ -84,6 +84,19 @@ pub(super) fn read_range(
     }
 }
 
+/// A fetch ends at the first offset that no replica has, so unconfirmed offsets after that one need a fetch of their own.
+fn ranges_to_retry(progress: &CleanProgress) -> Vec<OffsetRange> {
+    let mut ranges = progress.missing.clone();
+    for missing in &progress.missing {
+        for unconfirmed in &progress.unconfirmed {
+            if missing.first < unconfirmed.first && unconfirmed.first <= missing.last {
+                ranges.push(OffsetRange { first: unconfirmed.first, last: missing.last });
+            }
+        }
+    }
+    ranges
+}
+
 impl Shard {
     /// Begins to fetch the first missing range that is not known to be lost. This cancels a run of the cleaner.
     pub(super) fn begin_fetch(&mut self, now: Now, partition: PartitionId, progress: &CleanProgress) {
@@ -101,7 +114,8 @@ impl Shard {
         // Lost ranges take turns, so that one that stays lost does not hide another that a returning replica has.
         let again = (ticks >= cleaning.retry_lost_at).then(|| {
             cleaning.retry_lost_at = ticks + REPAIR_RETRY_TICKS;
-            progress.missing[(ticks / REPAIR_RETRY_TICKS) as usize % progress.missing.len()]
+            let ranges = ranges_to_retry(progress);
+            ranges[(ticks / REPAIR_RETRY_TICKS) as usize % ranges.len()]
         });
         if let Some(range) = not_lost.or(again) {
             mark!("cleaner: missing records are fetched");
@@ -201,8 +215,11 @@ impl Shard {
             return;
         };
         let place = format!("{}:{}", open.topic, partition.partition);
-        let effect = if is_confirmed { "reads of them are rejected" } else { "consumers wait for them" };
-        tracing::error!(partition = %place, first = %range.first, last = %range.last, "compacted records are damaged or missing, and no reachable replica has a copy: {effect}");
+        if is_confirmed {
+            tracing::error!(partition = %place, first = %range.first, last = %range.last, "compacted records are damaged or missing, and no reachable replica has a copy: reads of them are rejected");
+        } else {
+            tracing::warn!(partition = %place, first = %range.first, last = %range.last, "compacted records are damaged or missing here, and a replica that may have them has not responded: consumers wait for them");
+        }
         self.effects.push_back(ShardEffect::Mended { partition });
     }
 

@@ -239,15 +239,22 @@ impl Shard {
     /// Tells operators why a log is not being cleaned, if that has changed.
     fn report_stuck(&mut self, partition: PartitionId, progress: &CleanProgress) {
         let Some(open) = self.logs.get(&partition) else { return };
+        let unconfirmed = progress.unconfirmed.first().map(|range| {
+            format!(
+                "offsets {} to {} are damaged or missing here, and a replica that may have them has not responded: the \
+                 request is retried; start any broker that is down",
+                range.first, range.last
+            )
+        });
         let lost = progress.lost.first().map(|range| {
             format!(
-                "offsets {} to {} are damaged or missing on every reachable replica: start the brokers that are down, or \
-                 give these records up with `caudal cluster recover {}:{} --accept-loss`",
+                "offsets {} to {} are damaged or missing on every replica: give these records up with \
+                 `caudal cluster recover {}:{} --accept-loss`",
                 range.first, range.last, open.topic, partition.partition
             )
         });
         let failure = || open.cleaning.as_ref()?.failure.as_ref().map(|(why, _)| why.clone());
-        let text = lost.or_else(failure);
+        let text = unconfirmed.or(lost).or_else(failure);
         if open.log.set_stuck(text.as_deref()) {
             self.effects.push_back(ShardEffect::CleanerStuck { partition, text });
         }

@@ -121,8 +121,8 @@ impl Admin {
     /// range; none if nothing is lost. With `validate_only`, only returns them.
     ///
     /// # Errors
-    /// `NotFound`; `Invalid` if a broker that may have the records is down; `Unsupported` before release 0.3.0;
-    /// `UnknownOutcome` if the broker was lost during the call.
+    /// `NotFound`; `Invalid` if a broker that may have the records is down or has not responded; `Unsupported` before
+    /// release 0.3.0; `UnknownOutcome` if the broker was lost during the call.
     pub async fn skip_lost_offsets(
         &self,
         topic: &str,

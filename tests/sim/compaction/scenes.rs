@@ -7,6 +7,7 @@ mod recovery;
 mod replicas;
 mod settings;
 mod tombstones;
+mod unconfirmed;
 
 use bytes::Bytes;
 use caudal_broker::ids::{Offset, PartitionId};

@@ -30,6 +30,8 @@ pub struct CleanProgress {
     pub missing: Vec<OffsetRange>,
     /// Those of them that no responding replica has.
     pub lost: Vec<OffsetRange>,
+    /// The lost offsets for which some replica has not responded.
+    pub unconfirmed: Vec<OffsetRange>,
     pub has_damaged_segments: bool,
     pub is_stuck: bool,
     /// `None` unless every file is intact and cleaned up to the targets.
@@ -95,6 +97,7 @@ impl Log {
             needs_rewrite: layout.pieces.iter().any(needs_rewrite),
             missing,
             lost: state.lost.ranges().to_vec(),
+            unconfirmed: state.unconfirmed.ranges().to_vec(),
             has_damaged_segments,
             is_stuck: state.stuck.is_some(),
             fingerprint: None,

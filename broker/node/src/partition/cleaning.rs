@@ -122,20 +122,29 @@ impl Partition {
     /// Turns the offsets that no replica has into an ordinary gap, or says which they are.
     ///
     /// # Errors
-    /// Another broker leads, or one that is down may have the records.
+    /// Another broker leads, or one that is down or has not responded may have the records.
     pub(crate) fn skip_lost(
         &self,
         validate_only: bool,
         shard: &mut ShardState,
     ) -> Result<Vec<OffsetRange>, Refusal> {
         let live = self.writable()?;
-        let lost = live.clean_targets.as_ref().map(|targets| targets.own().lost.clone()).unwrap_or_default();
+        let progress = live.clean_targets.as_ref().map(|targets| targets.own());
+        let lost = progress.map(|progress| progress.lost.clone()).unwrap_or_default();
         if let Some(node) =
             self.placement.nodes.values().find(|node| shard.down.contains(node) && !lost.is_empty())
         {
             let why = format!(
                 "node {node} is down and may have the missing records: start it, or remove it with `caudal cluster \
                  remove {node}`"
+            );
+            return Err(Refusal::InvalidArgument { field: "partition".into(), why });
+        }
+        if let Some(range) = progress.and_then(|progress| progress.unconfirmed.first()) {
+            let why = format!(
+                "a replica that may have offsets {} to {} has not responded yet: try again in a minute, and run `caudal \
+                 cluster health` if this persists",
+                range.first, range.last
             );
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         }

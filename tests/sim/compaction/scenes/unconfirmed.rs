@@ -1,0 +1,62 @@
+//! Clean records that are missing here, while a replica that has them does not respond.
+
+use caudal_broker::log::Fs;
+
+use super::*;
+
+const RECORDS: i64 = 40;
+
+/// A stopped cluster in which each broker lacks the clean files with these indexes. Also returns the second file's first offset.
+fn cluster_without(files: [&[usize]; 3]) -> (Cluster, i64) {
+    let mut cluster = cluster(3, &[]);
+    cluster.put_large(RECORDS as usize);
+    cluster.await_cleaning();
+    let second_file = cluster.reader(0).clean_pieces()[1].first.0;
+    for (at, indexes) in files.into_iter().enumerate() {
+        cluster.stop(at);
+        let paths = cluster.clean_files(at, partition());
+        for index in indexes {
+            cluster.world.hosts[at].fs.remove_file(&paths[*index]).expect("a clean file");
+        }
+    }
+    (cluster, second_file)
+}
+
+#[test]
+fn records_that_a_slow_replica_has_are_not_given_up() {
+    // No replica is complete, so the leader cannot hand over.
+    let (mut cluster, _) = cluster_without([&[0], &[0], &[1]]);
+    cluster.block_fetches(true);
+    for at in 0..3 {
+        cluster.world.start(at);
+    }
+    cluster.pulses(200);
+    let error = cluster.skip_lost(false).expect_err("another replica has the records");
+    assert!(error.contains("has not responded"), "{error}");
+    for at in 0..3 {
+        let problem = cluster.reader(at).clean_status().stuck.expect("a problem");
+        assert!(problem.contains("has not responded") && !problem.contains("--accept-loss"), "{problem}");
+    }
+
+    cluster.block_fetches(false);
+    let all: Vec<i64> = (0..RECORDS).collect();
+    cluster.until("the records are fetched", |cluster| (0..3).all(|at| cluster.has(at, &all)));
+    cluster.finish();
+}
+
+#[test]
+fn records_after_a_lost_range_are_fetched_from_a_replica_that_returns() {
+    let (mut cluster, second_file) = cluster_without([&[0, 1], &[0, 1], &[0]]);
+    cluster.world.start(0);
+    cluster.world.start(1);
+    cluster.pulses(200);
+    cluster.world.start(2);
+    cluster.pulses(500);
+
+    let lost = OffsetRange { first: Offset(0), last: Offset(second_file - 1) };
+    assert_eq!(cluster.skip_lost(false), Ok(vec![lost]));
+    let left: Vec<i64> = (second_file..RECORDS).collect();
+    cluster.until("all replicas have the rest", |cluster| (0..3).all(|at| cluster.has(at, &left)));
+    cluster.models.entry(partition()).or_default().records.retain(|offset, _| *offset >= second_file);
+    cluster.finish();
+}
