@@ -195,7 +195,7 @@ fn letter(names: &Names, message: &ShardMessage) -> String {
         ShardMessage::CaughtUp(_) => "the catalog has caught up".to_owned(),
         ShardMessage::ConfirmCatalog(_) => "confirm the catalog".to_owned(),
         ShardMessage::CatalogConfirmed => "the catalog is confirmed".to_owned(),
-        ShardMessage::Draining(nodes) => format!("draining {nodes:?}"),
+        ShardMessage::Draining { unfit, .. } => format!("draining {unfit:?}"),
         ShardMessage::Registered(node) => format!("registered as node {node}"),
         ShardMessage::Topics(_) => "topics".to_owned(),
     }

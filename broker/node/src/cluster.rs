@@ -166,11 +166,16 @@ impl Node {
             .filter(|member| !member.takes_replicas())
             .map(|member| member.id)
             .collect();
-        if unfit != *self.shard.unfit {
-            let unfit = Arc::new(unfit);
-            self.shard.unfit = Arc::clone(&unfit);
+        let leaving: BTreeSet<NodeId> =
+            control.catalog.members().filter(|member| member.is_leaving()).map(|member| member.id).collect();
+        if unfit != *self.shard.unfit || leaving != *self.shard.leaving {
+            self.shard.unfit = Arc::new(unfit);
+            self.shard.leaving = Arc::new(leaving);
             for shard in 0..self.options.shards {
-                let message = ShardMessage::Draining(Arc::clone(&unfit));
+                let message = ShardMessage::Draining {
+                    unfit: Arc::clone(&self.shard.unfit),
+                    leaving: Arc::clone(&self.shard.leaving),
+                };
                 self.shard.tell(Effect::ToShard { shard: ShardId(shard), message });
             }
         }

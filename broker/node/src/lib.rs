@@ -451,7 +451,10 @@ impl Node {
                 self.shard.tell(Effect::Registered(node));
                 self.tell_anew();
             }
-            ShardMessage::Draining(nodes) => self.shard.unfit = nodes,
+            ShardMessage::Draining { unfit, leaving } => {
+                self.shard.unfit = unfit;
+                self.shard.leaving = leaving;
+            }
             ShardMessage::Topics(topics) => self.shard.topics = Some(topics),
             ShardMessage::CaughtUp(catalog) => {
                 self.shard.is_caught_up = true;

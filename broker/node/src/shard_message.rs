@@ -30,8 +30,8 @@ pub enum ShardMessage {
     },
     /// The cluster has given this broker its id.
     Registered(NodeId),
-    /// The brokers that should not lead.
-    Draining(Arc<BTreeSet<NodeId>>),
+    /// The brokers that should not lead, and those of them that are being removed or were replaced.
+    Draining { unfit: Arc<BTreeSet<NodeId>>, leaving: Arc<BTreeSet<NodeId>> },
     /// The catalog, for shards with partitions that hold consumer groups.
     Topics(Arc<Catalog>),
     /// The catalog has every command that was committed before this broker started. Sent once, after their assignments.

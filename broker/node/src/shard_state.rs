@@ -47,6 +47,8 @@ pub(super) struct ShardState {
     pub(super) down: BTreeSet<NodeId>,
     /// Brokers that should not lead.
     pub(super) unfit: Arc<BTreeSet<NodeId>>,
+    /// Those of them that are being removed, or were replaced.
+    pub(super) leaving: Arc<BTreeSet<NodeId>>,
     /// Whether there has ever been another broker: if not, no statuses are sent.
     pub(super) has_peers: bool,
     /// The shard has so many replicas that idle partitions rest.

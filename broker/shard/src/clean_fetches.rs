@@ -203,7 +203,10 @@ impl Shard {
         let lacking = std::mem::take(&mut fetch.lacking);
         let peers = self.node.repair_peers(partition);
         let is_alone = self.logs.get(&partition).is_some_and(|open| open.meta.is_alone());
-        let all_lack = peers.is_complete() && peers.up.iter().all(|replica| lacking.contains(replica));
+        // A removal cannot finish while no replica is complete, so a dead broker that is being removed is not waited for.
+        let all_lack = peers.is_current
+            && !peers.is_any_expected_back
+            && peers.up.iter().all(|replica| lacking.contains(replica));
         self.give_up_missing(partition, lost, is_alone || all_lack);
         self.store(now, partition, peer::CleanRange { next: first.0, ..Default::default() }, true);
     }

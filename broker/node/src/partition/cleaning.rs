@@ -131,8 +131,9 @@ impl Partition {
         let live = self.writable()?;
         let progress = live.clean_targets.as_ref().map(|targets| targets.own());
         let lost = progress.map(|progress| progress.lost.clone()).unwrap_or_default();
+        let is_expected_back = |node| shard.down.contains(node) && !shard.leaving.contains(node);
         if let Some(node) =
-            self.placement.nodes.values().find(|node| shard.down.contains(node) && !lost.is_empty())
+            self.placement.nodes.values().find(|node| is_expected_back(*node) && !lost.is_empty())
         {
             let why = format!(
                 "node {node} is down and may have the missing records: start it, or remove it with `caudal cluster \

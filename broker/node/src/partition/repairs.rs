@@ -18,6 +18,8 @@ use crate::shard_state::ShardState;
 pub struct RepairPeers {
     pub up: Vec<ReplicaId>,
     pub is_any_down: bool,
+    /// Whether one of those that are down is neither being removed nor replaced.
+    pub is_any_expected_back: bool,
     /// Until the catalog has caught up, there may be replicas that are not known here.
     pub is_current: bool,
 }
@@ -53,10 +55,11 @@ impl Partition {
             newest.insert(*node, *replica);
         }
         let here = self.placement.nodes.get(&self.placement.here);
-        let mut peers = RepairPeers { up: Vec::new(), is_any_down: false, is_current: shard.is_caught_up };
+        let mut peers = RepairPeers { is_current: shard.is_caught_up, ..RepairPeers::default() };
         for (node, replica) in newest {
             if shard.down.contains(&node) {
                 peers.is_any_down = true;
+                peers.is_any_expected_back |= !shard.leaving.contains(&node);
             } else if Some(&node) != here {
                 peers.up.push(replica);
             }

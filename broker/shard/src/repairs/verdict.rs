@@ -81,8 +81,12 @@ mod tests {
     fn judge(responses: &[RepairResponse], is_complete: bool) -> Verdict {
         let voters = Voters { voters: vec![1, 2, 3], ..Voters::default() };
         let meta = PartitionMeta { replica_id: 1, applied: 10, voters: Some(voters), ..Default::default() };
-        let peers =
-            RepairPeers { up: vec![ReplicaId(2), ReplicaId(3)], is_any_down: !is_complete, is_current: true };
+        let peers = RepairPeers {
+            up: vec![ReplicaId(2), ReplicaId(3)],
+            is_any_down: !is_complete,
+            is_any_expected_back: !is_complete,
+            is_current: true,
+        };
         let responses = peers.up.iter().copied().zip(responses.iter().cloned()).collect();
         verdict(&meta, &peers, &responses, (Index(31), Index(40)))
     }

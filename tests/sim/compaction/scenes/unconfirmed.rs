@@ -60,3 +60,35 @@ fn records_after_a_lost_range_are_fetched_from_a_replica_that_returns() {
     cluster.models.entry(partition()).or_default().records.retain(|offset, _| *offset >= second_file);
     cluster.finish();
 }
+
+#[test]
+fn a_loss_can_be_accepted_after_a_dead_broker_is_removed() {
+    let mut cluster = cluster(4, &[]);
+    cluster.put_large(RECORDS as usize);
+    cluster.await_cleaning();
+    let [first, second, dead] = cluster.roles();
+    let second_file = cluster.reader(first).clean_pieces()[1].first.0;
+    for at in [first, second] {
+        cluster.stop(at);
+        cluster.world.hosts[at].fs.remove_file(&cluster.clean_files(at, partition())[0]).expect("a file");
+        cluster.world.start(at);
+    }
+    cluster.stop(dead);
+    cluster.pulses(200);
+
+    // A drained broker is expected to return.
+    cluster.world.ask_control(Waiting::Other, Request::Drain { node: node(dead), on: true });
+    cluster.pulses(200);
+    assert!(cluster.skip_lost(false).is_err_and(|error| error.contains("is down")));
+    assert_eq!(cluster.reader(first).lost_at(Offset(0)), None);
+
+    cluster.world.ask_control(Waiting::Other, Request::RemoveNode { node: node(dead), validate_only: false });
+    cluster.pulses(400);
+    let lost = OffsetRange { first: Offset(0), last: Offset(second_file - 1) };
+    assert_eq!(cluster.skip_lost(false), Ok(vec![lost]));
+    let left: Vec<i64> = (second_file..RECORDS).collect();
+    cluster.until("the replica has moved", |cluster| {
+        let replicas = cluster.replicas(partition());
+        replicas.len() == 3 && !replicas.contains(&dead) && replicas.iter().all(|at| cluster.has(*at, &left))
+    });
+}
