@@ -63,7 +63,8 @@ impl Store {
     }
 }
 
-/// The response to a request for the records from `first` to before `next`; `None` if the disk fails.
+/// The response to a request for the records from `first` to before `next`; `None` if it is unknown whether this replica
+/// has them.
 pub(super) fn read_range(
     reader: &Reader,
     (first, next): (Offset, Offset),
@@ -78,8 +79,14 @@ pub(super) fn read_range(
             batches: pack_batches(&scanned.batches),
             ..response
         }),
+        // The damage lies further on: after a gap, or where the marker of a transaction may be.
+        Err(ReadError::Damaged { first: damaged, .. }) if damaged >= next => None,
+        Err(ReadError::Damaged { first: damaged, .. }) if damaged > first => {
+            read_range(reader, (first, damaged), clean_to)
+        }
         Err(ReadError::Damaged { last, .. }) => Some(lacks_to(last.plus(1))),
         Err(ReadError::BelowStart { log_start, .. }) => Some(lacks_to(log_start)),
+        Err(ReadError::Remote { .. }) => Some(lacks_to(reader.local_start())),
         Err(_) => None,
     }
 }
@@ -236,15 +243,18 @@ impl Shard {
     ) {
         let Some(fetch) = self.fetch(partition) else { return };
         let is_next = fetch.writer.as_ref().is_some_and(|writer| writer.position().0 == range.first);
-        if !is_next || !(range.first + 1..=fetch.next.0).contains(&range.next) {
+        if !is_next || !(range.first..=fetch.next.0).contains(&range.next) {
             return;
         }
-        if !range.lacks {
-            let is_last = range.next == fetch.next.0;
-            return self.store(now, partition, range, is_last);
+        // An empty range says nothing about the records, but the next replica can be asked at once.
+        if range.next > range.first {
+            if !range.lacks {
+                let is_last = range.next == fetch.next.0;
+                return self.store(now, partition, range, is_last);
+            }
+            fetch.lacking.insert(from);
+            fetch.lacking_to = fetch.lacking_to.min(Offset(range.next));
         }
-        fetch.lacking.insert(from);
-        fetch.lacking_to = fetch.lacking_to.min(Offset(range.next));
         if fetch.asked.last() == Some(&from) {
             self.request_next(now, partition);
         }

@@ -91,14 +91,14 @@ impl LogRead {
                 ShardInput::Repair(RepairStep::Lent { partition, to, message })
             }
             Work::ReadClean { to, range, clean_to, .. } => {
-                let lacks = || peer::CleanRange {
+                // A failed read does not prove that the records are missing, so the response covers no offsets.
+                let empty = || peer::CleanRange {
                     first: range.0.0,
-                    next: range.1.0,
+                    next: range.0.0,
                     response: true,
-                    lacks: true,
                     ..Default::default()
                 };
-                let range = attempt(|| read_range(&reader, range, clean_to).ok_or(())).unwrap_or_else(lacks);
+                let range = attempt(|| read_range(&reader, range, clean_to).ok_or(())).unwrap_or_else(empty);
                 ShardInput::Machine(Input::Log(partition, LogEvent::CleanRead { to, range }))
             }
             Work::StoreClean { number, store } => {

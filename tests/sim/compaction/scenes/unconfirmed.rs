@@ -1,6 +1,7 @@
 //! Clean records that are missing here, while a replica that has them does not respond.
 
 use caudal_broker::log::Fs;
+use caudal_harness::lying_fs::{Fault, Op};
 
 use super::*;
 
@@ -91,4 +92,23 @@ fn a_loss_can_be_accepted_after_a_dead_broker_is_removed() {
         let replicas = cluster.replicas(partition());
         replicas.len() == 3 && !replicas.contains(&dead) && replicas.iter().all(|at| cluster.has(*at, &left))
     });
+}
+
+#[test]
+fn a_read_error_on_the_only_copy_confirms_no_loss() {
+    let (mut cluster, _) = cluster_without([&[0], &[0], &[]]);
+    let only_copy = cluster.clean_files(2, partition()).remove(0);
+    cluster.world.start(2);
+    cluster.pulses(10);
+    for _ in 0..100 {
+        cluster.world.hosts[2].fs.fail(Op::Read, &only_copy.to_string_lossy(), 0, Fault::Io);
+    }
+    cluster.world.start(0);
+    cluster.world.start(1);
+    cluster.pulses(300);
+    for at in 0..2 {
+        assert!(cluster.is_damaged(at));
+        assert_eq!(cluster.reader(at).lost_at(Offset(0)), None);
+    }
+    cluster.finish();
 }
