@@ -74,6 +74,7 @@ impl Log {
     /// `expired_ms` is the time `delete.retention.ms` ago; `tombstones_to` is the leader's target.
     pub fn clean_progress(&self, expired_ms: i64, tombstones_to: Offset) -> CleanProgress {
         let (layout, missing) = (self.shared.clean.layout(), self.shared.missing());
+        self.forget_repaired(&missing);
         let has_damaged_segments = self.is_damaged();
         let (state, clean_end) = (self.shared.clean.state(), layout.clean_end());
         let highest = |field: fn(&Summary) -> i64| Offset(summaries(&layout).map(field).max().unwrap_or(0));
@@ -107,6 +108,19 @@ impl Log {
             progress.fingerprint = fingerprint(&layout, tombstones_to);
         }
         progress
+    }
+
+    /// Only missing offsets can be lost. The repair of a segment brings offsets back without a new clean file.
+    fn forget_repaired(&self, missing: &[OffsetRange]) {
+        let state = &mut *self.shared.clean.state();
+        for ranges in [&mut state.lost, &mut state.unconfirmed] {
+            let mut present = Offset(0);
+            for range in missing {
+                ranges.heal(present, range.first);
+                present = range.last.plus(1);
+            }
+            ranges.forget_from(present);
+        }
     }
 
     /// The clean files and then the segments, for retention. No record counts twice.

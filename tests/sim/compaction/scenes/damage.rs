@@ -1,6 +1,6 @@
 //! Clean files and segments that change or vanish.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
@@ -21,8 +21,8 @@ impl Cluster {
         Log::open(fs, root, partition(), meta, config).expect("a log").log
     }
 
-    /// Changes the first value in the segments of a log.
-    fn damage_first_batch(&self, at: usize) {
+    /// Changes the first value in the segments of a log. Returns the file, and the position of the changed byte.
+    fn damage_first_batch(&self, at: usize) -> (PathBuf, u64) {
         let fs = &self.world.hosts[at].fs;
         let found = segments(&**fs, &home(partition())).expect("a log").into_iter().find_map(|path| {
             let mut bytes = [0; 2000];
@@ -32,6 +32,7 @@ impl Cluster {
         });
         let (path, position) = found.expect("a batch");
         fs.flip(&path, SEGMENT_HEADER_BYTES + position, 1).expect("a segment");
+        (path, SEGMENT_HEADER_BYTES + position)
     }
 }
 
@@ -103,6 +104,27 @@ fn cleaning_does_not_hide_a_damaged_segment() {
     assert_eq!(cluster.skip_lost(false), Ok(vec![range(lost, lost)]));
     cluster.until("cleaning goes on", |cluster| cluster.has(0, &[kept]));
     cluster.models.entry(partition()).or_default().records.remove(&lost);
+    cluster.finish();
+}
+
+#[test]
+fn records_of_a_restored_segment_are_not_given_up() {
+    let mut cluster = cluster(1, &[]);
+    cluster.held.insert(0);
+    let [restored, _, kept] = ["restored", "key", "key"].map(|key| cluster.put(key));
+    cluster.until("a run is due", |cluster| cluster.has_task(0));
+    let (path, position) = cluster.damage_first_batch(0);
+    cluster.held.clear();
+    cluster.pulses(100);
+    assert_eq!(cluster.skip_lost(true), Ok(vec![range(restored, restored)]));
+
+    cluster.held.insert(0);
+    cluster.world.hosts[0].fs.flip(&path, position, 1).expect("a segment");
+    // The repair is retried after ten minutes.
+    cluster.pulses(6100);
+    assert_eq!(cluster.skip_lost(false), Ok(Vec::new()));
+    cluster.held.clear();
+    cluster.until("cleaning continues", |cluster| cluster.has(0, &[restored, kept]));
     cluster.finish();
 }
 
