@@ -210,11 +210,16 @@ impl Shard {
         let lacking = std::mem::take(&mut fetch.lacking);
         let peers = self.node.repair_peers(partition);
         let is_alone = self.logs.get(&partition).is_some_and(|open| open.meta.is_alone());
-        // A removal cannot finish while no replica is complete, so a dead broker that is being removed is not waited for.
-        let all_lack = peers.is_current
-            && !peers.is_any_expected_back
-            && peers.up.iter().all(|replica| lacking.contains(replica));
+        let all_up_lack = peers.is_current && peers.up.iter().all(|replica| lacking.contains(replica));
+        let all_lack = all_up_lack && !peers.is_any_down;
         self.give_up_missing(partition, lost, is_alone || all_lack);
+        // A removal cannot finish while no replica is complete, so an operator may accept the loss without that broker.
+        if all_up_lack
+            && !peers.is_any_expected_back
+            && let Some(open) = self.logs.get(&partition)
+        {
+            open.log.confirm_missing_without(lost, peers.abandoned);
+        }
         self.store(now, partition, peer::CleanRange { next: first.0, ..Default::default() }, true);
     }
 

@@ -158,6 +158,9 @@ impl Shard {
             self.touched.insert(partition);
         }
         let progress = open.clean_progress(now);
+        if !progress.lost.is_empty() {
+            open.log.set_abandoned(self.node.repair_peers(partition).abandoned);
+        }
         match progress.missing.is_empty() {
             true => self.begin_run(now, partition, &progress),
             false => self.begin_fetch(now, partition, &progress),
@@ -246,9 +249,14 @@ impl Shard {
                 range.first, range.last
             )
         });
+        let exception = if progress.abandoned.is_empty() {
+            ""
+        } else {
+            ", except perhaps on a stopped broker that is leaving"
+        };
         let lost = progress.lost.first().map(|range| {
             format!(
-                "offsets {} to {} are damaged or missing on every replica: give these records up with \
+                "offsets {} to {} are damaged or missing on every replica{exception}: give these records up with \
                  `caudal cluster recover {}:{} --accept-loss`",
                 range.first, range.last, open.topic, partition.partition
             )

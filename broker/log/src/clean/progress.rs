@@ -1,6 +1,6 @@
 //! How far a log is cleaned, and what it lacks: for its replica, for the cleaner and for operators.
 
-use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::ids::{Index, Offset, ReplicaId};
 
 use super::format::{Summary, digest_of};
 use super::layout::{Layout, Piece};
@@ -30,8 +30,9 @@ pub struct CleanProgress {
     pub missing: Vec<OffsetRange>,
     /// Those of them that no responding replica has.
     pub lost: Vec<OffsetRange>,
-    /// The lost offsets for which some replica has not responded.
+    /// The lost offsets for which some replica has not responded, other than those in `abandoned`.
     pub unconfirmed: Vec<OffsetRange>,
+    pub abandoned: Vec<ReplicaId>,
     pub has_damaged_segments: bool,
     pub is_stuck: bool,
     /// `None` unless every file is intact and cleaned up to the targets.
@@ -84,6 +85,10 @@ impl Log {
         let undecodable = summaries(&layout).find_map(|summary| summary.first_undecodable);
         let first_tombstone = summaries(&layout).find_map(|summary| summary.first_tombstone);
         let sealed = self.segments().into_iter().filter(|segment| segment.sealed);
+        let mut unconfirmed = state.unconfirmed.clone();
+        for range in state.confirmed_by_rest.ranges() {
+            unconfirmed.heal(range.first, range.last.plus(1));
+        }
         let mut progress = CleanProgress {
             clean_end,
             clean_to: highest(|summary| summary.clean_to),
@@ -98,7 +103,8 @@ impl Log {
             needs_rewrite: layout.pieces.iter().any(needs_rewrite),
             missing,
             lost: state.lost.ranges().to_vec(),
-            unconfirmed: state.unconfirmed.ranges().to_vec(),
+            unconfirmed: unconfirmed.ranges().to_vec(),
+            abandoned: state.abandoned.clone(),
             has_damaged_segments,
             is_stuck: state.stuck.is_some(),
             fingerprint: None,
@@ -113,7 +119,7 @@ impl Log {
     /// Only missing offsets can be lost. The repair of a segment brings offsets back without a new clean file.
     fn forget_repaired(&self, missing: &[OffsetRange]) {
         let state = &mut *self.shared.clean.state();
-        for ranges in [&mut state.lost, &mut state.unconfirmed] {
+        for ranges in [&mut state.lost, &mut state.unconfirmed, &mut state.confirmed_by_rest] {
             let mut present = Offset(0);
             for range in missing {
                 ranges.heal(present, range.first);
@@ -180,6 +186,21 @@ impl Log {
             state.unconfirmed.mark(range);
         }
         !is_known || (is_confirmed && was_unconfirmed)
+    }
+
+    /// Sets the replicas whose response an operator need not wait for. A change voids what was confirmed without the previous ones.
+    pub fn set_abandoned(&self, replicas: Vec<ReplicaId>) {
+        let mut state = self.shared.clean.state();
+        if state.abandoned != replicas {
+            state.abandoned = replicas;
+            state.confirmed_by_rest = Damage::default();
+        }
+    }
+
+    /// Every replica except `abandoned` has confirmed that it lacks these offsets.
+    pub fn confirm_missing_without(&self, range: OffsetRange, abandoned: Vec<ReplicaId>) {
+        self.set_abandoned(abandoned);
+        self.shared.clean.state().confirmed_by_rest.mark(range);
     }
 
     /// Whether a clean file is damaged, or one is missing that no responding replica has.

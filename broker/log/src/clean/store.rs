@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
-use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_base::ids::{Offset, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_fs::Cached;
 use parking_lot::{Mutex, MutexGuard};
@@ -45,6 +45,10 @@ pub(crate) struct State {
     pub(crate) lost: Damage,
     /// Those of them for which some replica has not responded. Readers wait for them.
     pub(crate) unconfirmed: Damage,
+    /// The replicas on brokers that are down and are being removed.
+    pub(crate) abandoned: Vec<ReplicaId>,
+    /// The lost offsets that all other replicas lack. Readers still wait for them, but an operator may give them up.
+    pub(crate) confirmed_by_rest: Damage,
     /// Whether damaged segments can be replaced by clean files.
     pub(crate) is_compacted: bool,
     /// Why cleaning does not progress.

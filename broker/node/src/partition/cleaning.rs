@@ -136,12 +136,17 @@ impl Partition {
             self.placement.nodes.values().find(|node| is_expected_back(*node) && !lost.is_empty())
         {
             let why = format!(
-                "node {node} is down and may have the missing records: start it, or remove it with `caudal cluster \
-                 remove {node}`"
+                "node {node} is down and may have the missing records: start it, replace it, or remove it with \
+                 `caudal cluster remove {node}`"
             );
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         }
-        if let Some(range) = progress.and_then(|progress| progress.unconfirmed.first()) {
+        let unconfirmed = progress.and_then(|progress| {
+            // A broker that is being removed may have returned since the last report.
+            let is_current = progress.abandoned == self.repair_peers(shard).abandoned;
+            if is_current { progress.unconfirmed.first() } else { progress.lost.first() }
+        });
+        if let Some(range) = unconfirmed {
             let why = format!(
                 "a replica that may have offsets {} to {} has not responded yet: try again in a minute, and run `caudal \
                  cluster health` if this persists",

@@ -20,6 +20,8 @@ pub struct RepairPeers {
     pub is_any_down: bool,
     /// Whether one of those that are down is neither being removed nor replaced.
     pub is_any_expected_back: bool,
+    /// The others that are down.
+    pub abandoned: Vec<ReplicaId>,
     /// Until the catalog has caught up, there may be replicas that are not known here.
     pub is_current: bool,
 }
@@ -59,7 +61,11 @@ impl Partition {
         for (node, replica) in newest {
             if shard.down.contains(&node) {
                 peers.is_any_down = true;
-                peers.is_any_expected_back |= !shard.leaving.contains(&node);
+                if shard.leaving.contains(&node) {
+                    peers.abandoned.push(replica);
+                } else {
+                    peers.is_any_expected_back = true;
+                }
             } else if Some(&node) != here {
                 peers.up.push(replica);
             }

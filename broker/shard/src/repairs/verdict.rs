@@ -84,8 +84,8 @@ mod tests {
         let peers = RepairPeers {
             up: vec![ReplicaId(2), ReplicaId(3)],
             is_any_down: !is_complete,
-            is_any_expected_back: !is_complete,
             is_current: true,
+            ..RepairPeers::default()
         };
         let responses = peers.up.iter().copied().zip(responses.iter().cloned()).collect();
         verdict(&meta, &peers, &responses, (Index(31), Index(40)))

@@ -62,8 +62,8 @@ fn records_after_a_lost_range_are_fetched_from_a_replica_that_returns() {
     cluster.finish();
 }
 
-#[test]
-fn a_loss_can_be_accepted_after_a_dead_broker_is_removed() {
+/// The only copy of the first clean file is on a stopped broker that is being removed. Also returns that broker, and the file's range.
+fn cluster_that_removes_the_only_copy() -> (Cluster, usize, OffsetRange) {
     let mut cluster = cluster(4, &[]);
     cluster.put_large(RECORDS as usize);
     cluster.await_cleaning();
@@ -81,13 +81,37 @@ fn a_loss_can_be_accepted_after_a_dead_broker_is_removed() {
     cluster.world.ask_control(Waiting::Other, Request::Drain { node: node(dead), on: true });
     cluster.pulses(200);
     assert!(cluster.skip_lost(false).is_err_and(|error| error.contains("is down")));
-    assert_eq!(cluster.reader(first).lost_at(Offset(0)), None);
+    assert!(cluster.reader(first).clean_status().stuck.is_some_and(|why| !why.contains("--accept-loss")));
 
     cluster.world.ask_control(Waiting::Other, Request::RemoveNode { node: node(dead), validate_only: false });
     cluster.pulses(400);
     let lost = OffsetRange { first: Offset(0), last: Offset(second_file - 1) };
+    assert_eq!(cluster.skip_lost(true), Ok(vec![lost]));
+    assert_eq!(cluster.reader(first).lost_at(Offset(0)), None, "readers wait until the loss is accepted");
+    (cluster, dead, lost)
+}
+
+#[test]
+fn a_broker_that_returns_during_its_removal_is_waited_for_again() {
+    let (mut cluster, returning, _) = cluster_that_removes_the_only_copy();
+    let leader = cluster.leader();
+    cluster.block_fetches(true);
+    cluster.world.start(returning);
+    cluster.world.tell(leader, &|| ShardInput::Machine(Input::PeerUp(node(returning))));
+    assert!(cluster.skip_lost(false).is_err_and(|error| error.contains("has not responded")));
+    cluster.pulses(30);
+    assert!(cluster.reader(leader).clean_status().stuck.is_some_and(|why| !why.contains("--accept-loss")));
+
+    cluster.block_fetches(false);
+    let all: Vec<i64> = (0..RECORDS).collect();
+    cluster.until("the records are fetched", |cluster| cluster.has(leader, &all));
+}
+
+#[test]
+fn a_loss_can_be_accepted_after_a_dead_broker_is_removed() {
+    let (mut cluster, dead, lost) = cluster_that_removes_the_only_copy();
     assert_eq!(cluster.skip_lost(false), Ok(vec![lost]));
-    let left: Vec<i64> = (second_file..RECORDS).collect();
+    let left: Vec<i64> = (lost.last.0 + 1..RECORDS).collect();
     cluster.until("the replica has moved", |cluster| {
         let replicas = cluster.replicas(partition());
         replicas.len() == 3 && !replicas.contains(&dead) && replicas.iter().all(|at| cluster.has(*at, &left))
