@@ -51,3 +51,14 @@ async fn list_offsets_returns_no_epoch_without_an_offset() {
         assert_eq!((found.error_code, found.offset, found.leader_epoch), (code, -1, -1), "{timestamp}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_offsets_returns_the_current_epoch_only_for_the_end() {
+    let (_stage, mut client) = with_topic(1, &[]).await;
+    assert_eq!(client.produce("t", 0, batch(&[b"a"], Codec::None)).await.error_code, ErrorCode::NONE);
+    let current = client.topics(&["t"], false).await.topics[0].partitions[0].leader_epoch;
+    for (timestamp, offset, epoch) in [(-1, 1, current), (-2, 0, -1), (-3, 0, -1), (-4, 0, -1), (0, 0, -1)] {
+        let found = client.ask(11, &at("t", timestamp)).await.topics.remove(0).partitions.remove(0);
+        assert_eq!((found.offset, found.leader_epoch), (offset, epoch), "{timestamp}");
+    }
+}

@@ -98,7 +98,7 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
                     error_code: ErrorCode::UNSUPPORTED_VERSION,
                     ..PartitionResult::default()
                 },
-                result => result.map_or_else(refused, told),
+                result => result.map_or_else(refused, |found| told(wanted, found)),
             };
             partitions.push(PartitionResult { partition_index: wanted.partition_index, ..result });
         }
@@ -161,13 +161,15 @@ async fn newest(
     kafka.context.offset_by_time(&partition, Time::Newest, times).await
 }
 
-fn told(result: v1::ListOffsetsResult) -> PartitionResult {
+fn told(wanted: &Partition, result: v1::ListOffsetsResult) -> PartitionResult {
     let error_code = result.error.as_ref().map_or(ErrorCode::NONE, |error| codes::of_data(error.reason()));
     PartitionResult {
         error_code: codes::by_name(error_code),
         timestamp: result.timestamp_ms,
         offset: result.offset,
-        leader_epoch: if error_code == ErrorCode::NONE && result.offset >= 0 {
+        // Clients take this for the epoch in which the offset was written, and the current one is that only for the end. To
+        // librdkafka, the same offset with another epoch is a new position, to which it rewinds.
+        leader_epoch: if error_code == ErrorCode::NONE && wanted.timestamp == LATEST {
             result.leader_epoch
         } else {
             -1
