@@ -85,5 +85,6 @@ class SlowReaders:
             partition, offset, value = line.split()
             partition = int(partition)
             if [value] != self.values[partition][counts[partition] : counts[partition] + 1]:
-                raise Broken(f"a slow reader got the wrong record at offset {int(offset)} of partition {partition}: {reader.args}")
+                place = f"offset {int(offset)} of partition {partition}, after {counts[partition]} of its records"
+                raise Broken(f"a slow reader got the wrong record at {place}: {reader.args}")
             counts[partition] += 1
