@@ -270,7 +270,9 @@ impl Log {
             }
             self.waiting.free_excess();
             let Some(next) = self.waiting.front() else { continue };
-            if self.active.fits(frame_bytes(next), self.limit()) && !self.roll {
+            // An empty segment accepts an entry of any size, so a new segment would not help.
+            let is_empty = self.active.contents.is_empty();
+            if is_empty || (self.active.fits(frame_bytes(next), self.limit()) && !self.roll) {
                 return Ok(()); // no room on the disk
             }
             self.roll = true;

@@ -163,3 +163,18 @@ fn a_fault_at_every_call_of_a_replay() {
         fail_every_call(prepare, World::start);
     }
 }
+
+#[test]
+fn an_entry_that_exceeds_a_segment_waits_for_space_without_spinning() {
+    const CALLS_MAX: u64 = 2000;
+    for room in (0..40_000).step_by(4000) {
+        let mut world = World::journaling(1, ROOMY);
+        world.play(&[&[Configure { size: 2 }], SEAL, &[FullDisk { room }]]);
+        let before = world.disk_of_test().operations();
+        // The power cut ends an endless loop.
+        world.play(&[&[CutAfter { after: CALLS_MAX, power: true }, APPEND_LARGE], &ROUND.repeat(8)]);
+        let calls = world.disk_of_test().operations() - before;
+        assert!(calls < CALLS_MAX, "{calls} calls with {room} free bytes");
+        world.finish();
+    }
+}
