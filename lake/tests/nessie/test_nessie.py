@@ -53,7 +53,8 @@ def test_columns_change_and_errors_are_kept_under_the_ids_of_the_catalog(rest):
     rest.produce({"N": 2.5, "l": [{"b": True}]}, {"n": ""}, keys=[2, 4])
     rest.load(*upsert)
     rest.load(*upsert, "--column", "n=decimal(4,1)")
-    expected = [(1, [{"a": 1, "b": None}], None), (2.5, [{"a": None, "b": True}], None), (None, None, '{"n":""}')]
+    spelling = '{"_src_names":{"n":"N"}}'
+    expected = [(1, [{"a": 1, "b": None}], None), (2.5, [{"a": None, "b": True}], spelling), (None, None, '{"n":""}')]
     assert rest.rows("n", "l", "_rest") == expected
     rest.call("retry-errors", *upsert, code=4)
     [(headers, reason)] = rest.sibling("_errors").rows("headers", "reason")
