@@ -67,7 +67,9 @@ impl Cluster {
     /// Repeats a request until the controller accepts or rejects it.
     pub(super) fn try_request(&mut self, request: &Request) -> Result<(), Refusal> {
         self.note(format!("{request:?}"));
-        for _ in 0..30 {
+        let removes_member =
+            matches!(request, Request::RemoveNode { node, .. } if self.member_ids().contains(&node.0));
+        for attempt in 0..30 {
             let ticket = self.submit(request.clone());
             for _ in 0..2 * SECOND {
                 self.tick();
@@ -75,6 +77,10 @@ impl Cluster {
                     Some(Reply::Control(Err(refusal) | Ok(state::Reply::Done(Err(refusal))))) => {
                         if is_passing(&refusal) {
                             continue;
+                        }
+                        // An earlier attempt may have removed the broker without a response.
+                        if removes_member && attempt > 0 && matches!(refusal, Refusal::UnknownNode { .. }) {
+                            return Ok(());
                         }
                         return Err(refusal);
                     }
