@@ -30,9 +30,11 @@ if rack:
     settings |= {"client.rack": rack[0], "statistics.interval.ms": 2000, "stats_cb": report}
 consumer = Consumer(settings | json.loads(os.environ.get("LIBRDKAFKA_SETTINGS", "{}")))
 consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(int(partitions))])
-while True:
-    for message in consumer.consume(1000, 0.2):
-        if message.error():
-            sys.exit(str(message.error()))
-        print(message.partition(), message.offset(), message.value().decode())
-    sys.stdout.flush()
+# With PYTHONUNBUFFERED, sys.stdout would drop the rest of a write that SIGSTOP has interrupted.
+with open(sys.stdout.fileno(), "w", closefd=False) as output:
+    while True:
+        for message in consumer.consume(1000, 0.2):
+            if message.error():
+                sys.exit(str(message.error()))
+            print(message.partition(), message.offset(), message.value().decode(), file=output)
+        output.flush()

@@ -86,5 +86,5 @@ class SlowReaders:
             partition = int(partition)
             if [value] != self.values[partition][counts[partition] : counts[partition] + 1]:
                 place = f"offset {int(offset)} of partition {partition}, after {counts[partition]} of its records"
-                raise Broken(f"a slow reader got the wrong record at {place}: {reader.args}")
+                raise Broken(f"a slow reader got a wrong value of {len(value)} bytes at {place}: {reader.args}")
             counts[partition] += 1
