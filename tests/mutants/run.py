@@ -223,10 +223,20 @@ def names_at(commit):
     return {bug["bug"] for bug in json.loads(shown.stdout)}
 
 
+def is_in_changed_code(bug: dict[str, str], commit: str) -> bool:
+    """Whether the bug's function differs from that of the commit. For a bug without a switch, its whole file counts."""
+    text = (ROOT / bug["file"]).read_text()
+    start, end = switches.body_of(text, bug) or (0, len(text))
+    # The output is empty if the commit lacks the file.
+    shown = subprocess.run(["git", "show", f"{commit}:{bug['file']}"], cwd=ROOT, capture_output=True, text=True)
+    return text[start:end] not in shown.stdout
+
+
 def parse():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("words", nargs="*", help="only the bugs whose name contains these")
     parser.add_argument("--added", nargs=2, metavar=("OLD", "NEW"), help="only the bugs that the commit NEW has and OLD lacks")
+    parser.add_argument("--changed", metavar="COMMIT", help="only the bugs that are new since this commit, or whose function has changed")
     parser.add_argument("--minutes", type=float, default=math.inf, help="plant no further bug after this time")
     parser.add_argument("--again", action="store_true", help="discard the saved results of the selected bugs")
     parser.add_argument("--check", action="store_true", help="run no test; only check that the bugs outside lake/ still compile")
@@ -238,6 +248,9 @@ def select(options):
     if options.added:
         added = names_at(options.added[1]) - names_at(options.added[0])
         bugs = [bug for bug in bugs if bug["bug"] in added]
+    if options.changed:
+        known = names_at(options.changed)
+        bugs = [bug for bug in bugs if bug["bug"] not in known or is_in_changed_code(bug, options.changed)]
     for bug in bugs:
         if any((ROOT / bug["file"]).read_text().count(change["from"]) != 1 for change in switches.changes(bug)):
             sys.exit(f"{bug['bug']}: the change does not fit {bug['file']} any more")
