@@ -9,6 +9,7 @@ the job wrote must be what the file says.
 
 import subprocess
 import sys
+import threading
 import zipfile
 from collections import Counter
 from contextlib import closing
@@ -64,14 +65,17 @@ def journey(cluster, lines, folder, java):
     command = [*java, "Departures", cluster.addresses("kafka"), TOPIC, DAYS, f"{folder}/checkpoints"]
     with open(f"{folder}/job.log", "w") as log:
         job = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-    producer = Producer(cluster, lines, {}, PER_SECOND // 3)
+    # The producer holds flights back until each kill, so that a slow job still has some to read after it.
+    gates = {len(lines) * eighths // 8: threading.Event() for eighths in (3, 6)}
+    producer = Producer(cluster, lines, gates, PER_SECOND // 3)
     try:
-        for part in (1, 2):
-            producer.wait_for(len(lines) * part // 4)
+        for position, gate in gates.items():
+            producer.wait_for(position - len(lines) // 8)
             cluster.wait_until("the job writes", lambda: job.poll() is not None or written(cluster))
             broker = cluster.leader(TOPIC, WATCHED)
             kill(broker, producer, lines, f"node {broker.node}, which leads a partition that the job reads")
             seen = len(written(cluster))
+            gate.set()
             cluster.wait_until("the job goes on", lambda seen=seen: job.poll() is not None or len(written(cluster)) > seen)
             check("the job goes on without it", job.poll() is None)
             broker.start()
