@@ -18,8 +18,9 @@ AT_ONCE = 12
 
 # A part of the suite. Left out are transactions, share groups, security, several brokers, slowed sockets, Kafka's scripts (0077 too),
 # measurements of time, what the quick mode skips, and 0114, which names its topic by the path of its source.
+# So is 0033: its consumer's periodic Metadata request can recreate the topics that it has just deleted. 0045 also subscribes to patterns.
 NUMBERS = """
-    0001 0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0017 0018 0019 0020 0021 0022 0026 0029 0030 0031 0033 0034
+    0001 0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0017 0018 0019 0020 0021 0022 0026 0029 0030 0031 0034
     0035 0036 0039 0040 0041 0042 0044 0045 0048 0050 0051 0054 0056 0057 0059 0060 0061 0063 0064 0065 0067 0069
     0070 0073 0083 0084 0085 0086 0089 0090 0091 0093 0099 0102 0112 0118 0122 0123 0125 0127 0130 0132 0137 0140
 """.split()
