@@ -223,13 +223,16 @@ def names_at(commit):
     return {bug["bug"] for bug in json.loads(shown.stdout)}
 
 
-def is_in_changed_code(bug: dict[str, str], commit: str) -> bool:
-    """Whether the bug's function differs from that of the commit. For a bug without a switch, its whole file counts."""
-    text = (ROOT / bug["file"]).read_text()
+def code_around(bug: dict[str, str], text: str) -> str:
+    """The body of the bug's function, or the whole file for a bug without a switch."""
     start, end = switches.body_of(text, bug) or (0, len(text))
+    return text[start:end]
+
+
+def is_in_changed_code(bug: dict[str, str], commit: str) -> bool:
     # The output is empty if the commit lacks the file.
     shown = subprocess.run(["git", "show", f"{commit}:{bug['file']}"], cwd=ROOT, capture_output=True, text=True)
-    return text[start:end] not in shown.stdout
+    return code_around(bug, shown.stdout) != code_around(bug, (ROOT / bug["file"]).read_text())
 
 
 def parse():
