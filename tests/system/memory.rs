@@ -1,6 +1,7 @@
 //! A broker stays within its memory whatever its clients do, and the smallest value still takes the largest batch.
 
 mod connections;
+mod largest_batch;
 mod loads;
 mod usage;
 
@@ -10,22 +11,19 @@ use std::time::Duration;
 
 use caudal_harness::suite::size;
 use caudal_harness::{Broker, Cli, Fixture, wait};
-use caudal_kafka::ErrorCode;
 use caudal_proto::batch::Codec;
-use caudal_proto::v1::FetchFormat;
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::beside::own_memory;
 use caudal_tests::compaction::EAGER;
 use caudal_tests::hostile::call;
 use caudal_tests::http::scrape;
-use caudal_tests::kafka::client::Client;
 use caudal_tests::{kinesis, pubsub};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use self::loads::{LARGEST_VALUE_BYTES, Load, PARTITIONS};
+use self::loads::{Load, PARTITIONS};
 use self::usage::{Peak, Sockets};
 
 const LARGE_BATCHES: (&str, &str) = ("max.message.bytes", "16777216");
@@ -158,25 +156,6 @@ async fn idle_senders_and_greedy_producers_fit_the_smallest_container() {
 #[tokio::test(flavor = "multi_thread")]
 async fn greedy_clients_stay_below_the_memory_of_32_shards() {
     stays_below(1024, 32).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_largest_batch_is_replicated_with_the_least_memory_and_many_shards() {
-    let fixture = Fixture::new().listener("kafka").settings(&["memory_bytes=256MiB", "shards=8"]);
-    let cluster = fixture.topic("t -r 3 -c max.message.bytes=16777216").cluster(3);
-    let leader = &cluster.brokers[cluster.leader("t", 0)];
-    let api = Api::connect(leader).await;
-    let largest = batch(&[&vec![7; LARGEST_VALUE_BYTES]], Codec::None);
-    api.send_batch("t", 0, largest.clone()).await.unwrap();
-    let written = Client::connect(leader).await.produce("t", 0, largest).await;
-    assert_eq!((written.error_code, written.base_offset), (ErrorCode::NONE, 1));
-    api.send_batch("t", 0, batch(&[&vec![7; 60 << 20]], Codec::Zstd)).await.unwrap();
-    for (offset, bytes) in [(1, LARGEST_VALUE_BYTES), (2, 60 << 20)] {
-        let fetched = api.fetch_now("t", 0, offset, FetchFormat::Records).await;
-        let record = fetched.records[0].record.as_ref().unwrap();
-        assert_eq!(record.value.as_ref().unwrap().len(), bytes);
-    }
-    cluster.wait_until_healthy();
 }
 
 #[tokio::test(flavor = "multi_thread")]
