@@ -45,6 +45,10 @@ enum Stage {
 }
 
 impl Classic {
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(self.stage, Stage::Joins)
+    }
+
     /// What a process speaks that starts; `None` is the newer protocol.
     pub(crate) fn draw(rng: &mut Rng) -> Option<Classic> {
         let kind = rng.below(3);
@@ -295,6 +299,7 @@ impl World {
         match conversion(&catalog, *told) {
             Ok(conversion) => {
                 let group = self.members.all[at].group;
+                self.members.converted_at[group] = self.members.converted_at[group].max(conversion.epoch);
                 self.say(group, at, Said::Leave, GroupRequest::Convert(conversion));
             }
             Err(refusal) => {

@@ -48,7 +48,13 @@ impl World {
             }
             Said::Classic { .. } => {}
             Said::Describe => self.convert(at, answer),
-            Said::Commit { id, offsets } => self.committed(at, &id, &offsets, answer),
+            Said::Commit { id, offsets, rejoins_from } => {
+                // The member may have missed a generation. A classic group then rejects the whole commit, and one that has
+                // been converted since rejects each partition.
+                let may_be_stale =
+                    rejoins_from.is_some_and(|generation| generation < self.members.converted_at[group]);
+                self.committed(at, &id, &offsets, may_be_stale, answer);
+            }
             Said::Offsets(known) => {
                 let Ok(GroupReply::Offsets(offsets)) = answer else { return };
                 for partition in (0..PARTITIONS as u32).map(partition_id) {
@@ -148,7 +154,14 @@ impl World {
         }
     }
 
-    fn committed(&mut self, at: usize, id: &Arc<str>, offsets: &[(PartitionId, i64)], answer: Answer) {
+    fn committed(
+        &mut self,
+        at: usize,
+        id: &Arc<str>,
+        offsets: &[(PartitionId, i64)],
+        may_be_stale: bool,
+        answer: Answer,
+    ) {
         let Ok(GroupReply::Committed(refused)) = answer else { return };
         let (group, tick) = (self.members.all[at].group, self.ticks);
         for (partition, offset) in offsets {
@@ -160,7 +173,8 @@ impl World {
             let member = &self.members.all[at];
             // Of a topic that is deleted nobody has anything.
             let stays = partition.topic == partition_id(0).topic;
-            if stays && member.id == *id && member.lives(tick) && member.has.contains_key(partition) {
+            let is_owner = member.id == *id && member.lives(tick) && member.has.contains_key(partition);
+            if stays && is_owner && !may_be_stale {
                 self.wrong.push(format!("{id} has partition {partition} and cannot commit it: {refused:?}"));
             }
         }

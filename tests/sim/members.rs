@@ -53,8 +53,8 @@ pub(crate) struct Member {
 pub(crate) enum Said {
     /// A heartbeat, at a tick, with an epoch, and what was known to be committed then.
     Beat { tick: u64, epoch: i32, known: Known },
-    /// A commit.
-    Commit { id: Arc<str>, offsets: Vec<(PartitionId, i64)> },
+    /// A commit. A classic member that is rejoining sends it with the last generation that it knows.
+    Commit { id: Arc<str>, offsets: Vec<(PartitionId, i64)>, rejoins_from: Option<i32> },
     /// A commit of a member that another one has taken a partition from.
     Late(PartitionId),
     /// Offsets are set from outside; the offset known before, and a member that there was.
@@ -82,6 +82,8 @@ pub(crate) struct Members {
     topics: u128,
     /// The topics whose deletion was requested.
     pub(crate) deleted: Vec<TopicId>,
+    /// For each group, the highest epoch at which a conversion from the classic protocol was requested.
+    pub(crate) converted_at: Vec<i32>,
 }
 
 pub(crate) fn group_name(group: usize) -> GroupName {
@@ -117,6 +119,7 @@ impl Members {
             late: Vec::new(),
             topics: 0,
             deleted: Vec::new(),
+            converted_at: vec![0; MEMBERS.len()],
         }
     }
 }
@@ -297,7 +300,9 @@ impl World {
         let offsets = member.offsets();
         if member.lives(self.ticks) && !offsets.is_empty() {
             let (group, id, request) = (member.group, Arc::clone(&member.id), member.commit(&offsets));
-            self.say(group, at, Said::Commit { id, offsets }, request);
+            let rejoins_from =
+                member.classic.as_ref().is_some_and(Classic::is_joining).then_some(member.epoch);
+            self.say(group, at, Said::Commit { id, offsets, rejoins_from }, request);
         }
     }
 
