@@ -15,7 +15,7 @@ def test_the_archive_is_reproducible_and_its_broker_works(tmp_path):
     source = tmp_path / "a working tree"
     for name in ("benches", "config", "docs", "examples", "packages", "proto"):
         shutil.copytree(PACKAGES.parent / name, source / name)
-    for name in ("Cargo.toml", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md"):
+    for name in ("Cargo.toml", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md", "SECURITY.md"):
         shutil.copy(PACKAGES.parent / name, source)
     run(BINARY, "security", "init", cwd=source / "config")
     outputs = [tmp_path / "first", tmp_path / "second"]
