@@ -155,6 +155,10 @@ impl World {
         if may_be_replaced || (is_only_bad_disk && !self.memory) {
             return (is_only_bad_disk || !has_records(id)) && !self.memory && self.damage.expend(id, at);
         }
+        // Guarantee 9: while one replica is being replaced, a second that distrusts its end needs `cluster recover`.
+        if self.damage.hosts(id).any(|host| host != at) && self.has_learner(id) {
+            return false;
+        }
         let first = self.other_host(at);
         for keeper in (first..self.hosts.len()).chain(0..first).filter(|host| *host != at) {
             if hit.iter().all(|frame| self.has_copy(keeper, id, frame))
@@ -164,6 +168,11 @@ impl World {
             }
         }
         false
+    }
+
+    fn has_learner(&self, id: PartitionId) -> bool {
+        let mut known = self.hosts.iter().filter_map(|host| host.broker.as_ref()?.voters(id));
+        known.any(|voters| !voters.learners.is_empty())
     }
 
     /// Whether a replica has synced the same entry and can read it, or no longer needs it.
