@@ -9,16 +9,18 @@ use tonic::Code;
 const USUAL_MESSAGE_BYTES_MAX: usize = 4 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_there_is_nothing() {
-    let mut cluster = Fixture::new().cluster(3);
+async fn every_broker_forwards_a_large_response() {
+    // On a busy machine, so large a request blocks an unoptimised broker for seconds. It may then time out or cause an election,
+    // and a demoted broker would close the connection.
+    let cluster = Fixture::new().setting("cluster.demotion=false").cluster(3);
+    let transient = [Code::DeadlineExceeded, Code::Unavailable];
     let names: Vec<String> = (0..9000).map(|n| format!("{n:0>249}")).collect();
     for broker in &cluster.brokers {
         let mut topics = Api::connect(broker).await.topics.max_decoding_message_size(64 << 20);
         let request = DeleteTopicsRequest { names: names.clone(), validate_only: true };
-        // On a busy machine, so large a request can outlast the time for which a broker forwards it.
         let response = wait::until_async("the controller responds in time", async || {
             match topics.delete_topics(request.clone()).await {
-                Err(status) if status.code() == Code::DeadlineExceeded => Err(status.into()),
+                Err(status) if transient.contains(&status.code()) => Err(status.into()),
                 response => Ok(response.unwrap()),
             }
         });
@@ -27,7 +29,11 @@ async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_th
         let bytes: usize = errors.map(|error| error.message.len() + error.metadata["name"].len()).sum();
         assert!(results.len() == names.len() && bytes > USUAL_MESSAGE_BYTES_MAX, "{bytes}");
     }
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_without_a_leader_is_not_reported_as_empty() {
+    let mut cluster = Fixture::new().cluster(3);
     let api = Api::connect(&cluster.brokers[0]).await;
     api.create("t", 1, &[]).await;
     cluster.brokers[1].kill().unwrap();
