@@ -51,7 +51,7 @@ impl JobRunner {
         Ok(done)
     }
 
-    /// Whether [`JobRunner::removals`] has got more to do since the last call.
+    /// Whether `JobRunner::removals` has got more to do since the last call.
     pub fn has_removed(&self) -> bool {
         self.state.lock().removed.has_new()
     }
