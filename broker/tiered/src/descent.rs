@@ -41,6 +41,8 @@ pub(crate) struct Leaf {
     pub(crate) group: Group,
     /// The header of its last object, if that was needed as an index.
     pub(crate) index: Option<Arc<Header>>,
+    /// Whether only a listing names the object. It may then be an orphan that hides the loss of the committed one.
+    pub(crate) is_guess: bool,
 }
 
 impl Objects<'_> {
@@ -53,7 +55,7 @@ impl Objects<'_> {
         is_wanted: impl Fn(&Group) -> bool,
         committed: impl Fn(&Group) -> Option<Link>,
     ) -> impl Iterator<Item = Result<Leaf, Error>> {
-        let mut stack = vec![Leaf { group: Group::of(head), index: None }];
+        let mut stack = vec![Leaf { group: Group::of(head), index: None, is_guess: false }];
         std::iter::from_fn(move || {
             loop {
                 let leaf = stack.pop()?;
@@ -65,14 +67,18 @@ impl Objects<'_> {
                     Err(error) => return Some(Err(error)),
                 };
                 let mut parts: Vec<Group> = leaf.group.parts(&index).collect();
+                let mut guess = None;
                 if let Some(last) = parts.last_mut().filter(|_| index.defect.is_some()) {
-                    last.link = committed(last).unwrap_or(last.link);
+                    match committed(last) {
+                        Some(link) => last.link = link,
+                        None => guess = Some(*last),
+                    }
                 }
                 let before = parts.last().map_or(leaf.group.before, |part| part.link);
-                stack.push(Leaf { group: Group { before, ..leaf.group }, index: Some(index) });
-                stack.extend(
-                    parts.into_iter().rev().filter(&is_wanted).map(|group| Leaf { group, index: None }),
-                );
+                stack.push(Leaf { group: Group { before, ..leaf.group }, index: Some(index), ..leaf });
+                for group in parts.into_iter().rev().filter(&is_wanted) {
+                    stack.push(Leaf { group, index: None, is_guess: guess == Some(group) });
+                }
             }
         })
     }

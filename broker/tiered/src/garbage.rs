@@ -87,7 +87,7 @@ impl Objects<'_> {
             }
         }
         for leaf in self.leaves(head, |group| group.link.end > head.log_start, |_| None) {
-            let Leaf { group, index } = leaf?;
+            let Leaf { group, index, .. } = leaf?;
             let (is_listed, of_index) =
                 (unretained.remove(&group.link.object), index.and_then(|it| it.defect));
             sweep.lacks_index |= of_index.is_some();

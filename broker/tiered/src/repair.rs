@@ -30,7 +30,7 @@ pub struct Check {
 pub struct Checked {
     /// The offsets below this one were checked. A long range takes several checks.
     pub to: Offset,
-    /// What is still unreadable.
+    /// What is still unreadable, or not known to be readable.
     pub defects: Vec<ObjectDefect>,
     /// The URLs of the objects that were uploaded again.
     pub restored: Vec<String>,
@@ -49,7 +49,8 @@ impl Objects<'_> {
         let committed = |group: &Group| {
             Some(heads(group).last()?.link).filter(|link| link.object.number == group.link.object.number)
         };
-        let (mut found, mut restored) = (self.inspect(check, &committed)?, Vec::new());
+        let mut found = self.inspect(check, &committed, reader.local_start())?;
+        let mut restored = Vec::new();
         let mut groups = Vec::from_iter(found.defects.iter().map(|(group, _)| *group));
         if !groups.is_empty() {
             self.check_log_start(check)?;
@@ -68,7 +69,7 @@ impl Objects<'_> {
         if !restored.is_empty() {
             mark!("tiering: a lost object is uploaded again");
             // The caller deletes its copy next, so a successful write is not enough.
-            found = self.inspect(check, &committed)?;
+            found = self.inspect(check, &committed, reader.local_start())?;
             self.check_identity()?;
         }
         Ok(Checked { to: found.to, defects: found.defects.into_iter().map(|(_, it)| it).collect(), restored })
@@ -78,6 +79,7 @@ impl Objects<'_> {
         &self,
         check: &Check,
         committed: &dyn Fn(&Group) -> Option<Link>,
+        local_start: Offset,
     ) -> Result<Inspection, Error> {
         let Check { head, log_start, offsets, is_thorough } = check;
         let mut found = Inspection { to: offsets.end, defects: Vec::new() };
@@ -87,7 +89,7 @@ impl Objects<'_> {
         };
         let mut remaining = CHECKED_OBJECTS_MAX;
         for leaf in self.leaves(head, touches, committed) {
-            let Leaf { group: group @ Group { before, link }, index } = leaf?;
+            let Leaf { group: group @ Group { before, link }, index, is_guess } = leaf?;
             let (is_empty, overlaps) =
                 (before.end == link.end, link.end > offsets.start && before.end < offsets.end);
             // An unreadable index always counts: the object before it may be an orphan that overlaps its records.
@@ -103,6 +105,15 @@ impl Objects<'_> {
             let header = index.map_or_else(|| self.index(&group), Ok)?;
             if let Some(defect) = header.defect {
                 found.defects.push((group, self.describe_defect(&group, defect, *log_start)));
+            } else if is_guess && link.end > before.end.max(local_start) {
+                // Only a committed object can replace a local copy. Without such a copy, there is nothing to keep.
+                mark!("tiering: only a listing names the object of local records");
+                let message = format!(
+                    "{} cannot be checked: the next object is unreadable, and so is this broker's record of the upload",
+                    self.url(Name::Object(link.object))
+                );
+                let defect = self.describe_defect(&group, Defect::Damaged, *log_start);
+                found.defects.push((group, ObjectDefect { message, ..defect }));
             } else if *is_thorough
                 || link.total_bytes.saturating_sub(before.total_bytes) <= SMALL_OBJECT_BYTES
             {

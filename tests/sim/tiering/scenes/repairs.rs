@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
-use caudal_broker::log::{Head, UploadStatus, paths};
+use caudal_broker::log::{Fs, Head, OpenMode, UploadStatus, paths};
 use caudal_broker::node::{Acks, CheckCause};
 use caudal_broker_tiered::{Name, Objects, Store, Upload};
 use caudal_harness::lying_fs::Crash;
@@ -28,6 +28,34 @@ impl Scene {
     fn harm(&mut self, head: Head, harm: Harm) {
         let tiers = self.tiers();
         tiers.losses.add(Loss::inflict(&tiers.bucket, partition(), head, harm));
+    }
+
+    fn upload_orphan(&mut self, parent: Head, until: Offset) {
+        let reader = self.reader();
+        let upload =
+            Upload { parent: Some(parent), random: u64::MAX, until, max_bytes: 1 << 20, ..Upload::default() };
+        let objects = Objects::new(&self.tiers().bucket, partition());
+        objects.put(&objects.build(&reader, &upload).expect("an orphan")).expect("a write");
+    }
+
+    /// Flips a bit in the entry that has committed this head on a single broker. A second call undoes that.
+    fn flip_entry(&mut self, head: Head) {
+        let world = &mut self.cluster.world;
+        world.rotten.insert(partition(), (0, world.newest_replica(0)));
+        let fs = &*world.hosts[0].fs;
+        let home = paths::partition_home(Path::new("/data"), partition());
+        let payload = head.encode();
+        let unchanged = &payload[..payload.len() - 1];
+        for segment in crate::rot::segments(fs, &home).expect("a log") {
+            let file = fs.open(&segment, OpenMode::Read).expect("a segment");
+            let mut bytes = vec![0; 16 << 10];
+            file.read_at(&mut bytes, 0).expect("a read");
+            if let Some(position) = bytes.windows(unchanged.len()).position(|window| window == unchanged) {
+                fs.flip(&segment, (position + unchanged.len()) as u64, 1).expect("a segment");
+                return;
+            }
+        }
+        panic!("no segment has {head:?}");
     }
 
     fn is_restored(&mut self) -> bool {
@@ -90,15 +118,39 @@ fn a_missing_object_is_restored_after_the_damaged_parents_that_no_sweep_finds() 
 #[test]
 fn an_orphan_does_not_pass_for_a_lost_object() {
     let (mut scene, heads) = Scene::with_objects(1, 3);
-    let (reader, until) = (scene.reader(), heads[1].link.end);
-    let upload =
-        Upload { parent: Some(heads[0]), random: u64::MAX, until, max_bytes: 1 << 20, ..Upload::default() };
-    let objects = Objects::new(&scene.tiers().bucket, partition());
-    objects.put(&objects.build(&reader, &upload).expect("an orphan")).expect("a write");
+    scene.upload_orphan(heads[0], heads[1].link.end);
     heads[1..].iter().for_each(|head| scene.harm(*head, Harm::Delete));
     scene.alter(EAGER[1].0, EAGER[1].1);
     scene.until("the records leave the disk", |scene| scene.local_starts() == [3]);
     assert!(scene.is_restored());
+}
+
+#[test]
+fn an_object_that_only_a_listing_names_does_not_replace_a_local_copy() {
+    for harm in HARMS {
+        // Each record gets a segment of its own.
+        let mut scene = Scene::new(1, &[EAGER[0], ("segment.ms", "1000")]);
+        let mut heads = Vec::new();
+        for _ in 0..3 {
+            heads.push(scene.write_object());
+            scene.cluster.pulses(120);
+        }
+        scene.upload_orphan(heads[0], heads[1].link.end);
+        scene.harm(heads[1], harm);
+        scene.harm(heads[2], Harm::Delete);
+        scene.flip_entry(heads[1]);
+        scene.alter(EAGER[1].0, EAGER[1].1);
+        // This includes sweeps, for which the orphan looks committed, and further checks.
+        scene.cluster.pulses(100);
+        assert_eq!(scene.local_starts(), [1], "{harm:?}");
+        assert_eq!(scene.status().kept_from, Some(Offset(1)), "{harm:?}");
+
+        scene.flip_entry(heads[1]);
+        scene.until("the records leave the disk", |scene| scene.local_starts() == [3]);
+        assert!(scene.is_restored(), "{harm:?}");
+        assert_eq!(scene.status().defects, []);
+        assert_eq!(scene.offsets(), [0, 1, 2]);
+    }
 }
 
 #[test]
