@@ -80,6 +80,18 @@ impl Scene {
         scene.cluster.pulses(30);
         (scene, heads)
     }
+
+    /// A single broker with three records, each in its own object and its own segment.
+    fn with_three_segments() -> (Scene, Vec<Head>) {
+        let mut scene = Scene::new(1, &[EAGER[0], ("segment.ms", "1000")]);
+        let mut heads = Vec::new();
+        for _ in 0..3 {
+            heads.push(scene.write_object());
+            // The age of segments is checked every 100 pulses.
+            scene.cluster.pulses(120);
+        }
+        (scene, heads)
+    }
 }
 
 #[test]
@@ -128,13 +140,7 @@ fn an_orphan_does_not_pass_for_a_lost_object() {
 #[test]
 fn an_object_that_only_a_listing_names_does_not_replace_a_local_copy() {
     for harm in HARMS {
-        // Each record gets a segment of its own.
-        let mut scene = Scene::new(1, &[EAGER[0], ("segment.ms", "1000")]);
-        let mut heads = Vec::new();
-        for _ in 0..3 {
-            heads.push(scene.write_object());
-            scene.cluster.pulses(120);
-        }
+        let (mut scene, heads) = Scene::with_three_segments();
         scene.upload_orphan(heads[0], heads[1].link.end);
         scene.harm(heads[1], harm);
         scene.harm(heads[2], Harm::Delete);
@@ -151,6 +157,19 @@ fn an_object_that_only_a_listing_names_does_not_replace_a_local_copy() {
         assert_eq!(scene.status().defects, []);
         assert_eq!(scene.offsets(), [0, 1, 2]);
     }
+}
+
+#[test]
+fn an_object_that_the_log_names_replaces_its_local_copy_although_the_next_one_is_lost() {
+    let (mut scene, heads) = Scene::with_three_segments();
+    scene.upload_orphan(heads[0], heads[1].link.end);
+    scene.harm(heads[2], Harm::Delete);
+    // Without its entry, the lost object cannot be rebuilt.
+    scene.flip_entry(heads[2]);
+    scene.alter(EAGER[1].0, EAGER[1].1);
+    scene.cluster.pulses(100);
+    assert_eq!(scene.local_starts(), [2]);
+    assert_eq!(scene.status().defective_objects, 1);
 }
 
 #[test]
