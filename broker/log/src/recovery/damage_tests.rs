@@ -268,6 +268,33 @@ fn a_file_with_frames_is_never_taken_for_a_prepared_one() {
     }
 }
 
+#[test]
+fn zeroed_first_headers_of_the_newest_segments_cost_only_their_entries() {
+    // The segments whose first header is zeroed, the one that is deleted, and the offsets that this damages.
+    let cases = [
+        (3..=4, None, vec![(18, 20), (27, 29)]),
+        (2..=4, None, vec![(9, 11), (18, 20), (27, 29)]),
+        (4..=4, Some(3), vec![(18, 29)]),
+    ];
+    for (zeroed, deleted, damage) in cases {
+        let (mut rig, entries) = crashed(SMALL, 12, 0);
+        for sequence in zeroed {
+            rig.damage(sequence, SEGMENT_HEADER_BYTES, |bytes| bytes[..FRAME_HEADER_BYTES].fill(0));
+        }
+        if let Some(sequence) = deleted {
+            std::fs::remove_file(rig.segment(sequence)).unwrap();
+        }
+        rig.remove_indexes();
+        for _ in 0..2 {
+            let recovered = rig.restart();
+            assert_eq!((recovered.last_index, recovered.lost_end), (Index(22), false));
+            assert_eq!(ranges(&recovered.damage), damage);
+            let newest = rig.log.reader().entries(Index(21), Index(23), usize::MAX).unwrap();
+            assert_eq!(newest, stored_all(&entries[10..]));
+        }
+    }
+}
+
 /// The log begins at entry 14. A person copies frames from before that over a later segment.
 #[test]
 fn a_segment_does_not_go_on_the_word_of_the_next_one() {

@@ -141,7 +141,7 @@ pub(super) fn survey(
         fs.sync_dir(dir).map_err(OpenError::io(dir))?;
     }
     sweep_below_start(fs, dir, partition, meta, &mut segments)?;
-    let active = segments.iter().rposition(|found| found.first != First::Zeros).unwrap_or(0);
+    let active = find_newest(fs, &mut segments, Index(meta.durable_index))?;
     let prepared = segments[active].sequence + 1;
     let empty = segments.split_off(active + 1).into_iter();
     let (next, others): (Vec<_>, Vec<_>) = empty.partition(|found| found.sequence == prepared);
@@ -155,6 +155,35 @@ pub(super) fn survey(
         }
     }
     Ok(Survey { segments, active, next, strays, unfit: Vec::new() })
+}
+
+/// The position of the newest segment with frames. If the one right after it has some too, [`Survey::take_next`] finds them.
+fn find_newest(fs: &dyn Fs, segments: &mut [SegmentFile], durable: Index) -> Result<usize, OpenError> {
+    let newest = segments.iter().rposition(|found| found.first != First::Zeros).unwrap_or(0);
+    let prepared = segments[newest].sequence + 1;
+    // The first headers of several segments in a row may have become zeros.
+    for (at, found) in segments.iter_mut().enumerate().rev() {
+        if found.sequence > prepared
+            && had_durable_frame(fs, found, durable).map_err(OpenError::io(&found.path))?
+        {
+            found.first = First::Other;
+            return Ok(at);
+        }
+    }
+    Ok(newest)
+}
+
+/// Whether the first intact header in a segment follows an entry that was durable.
+fn had_durable_frame(fs: &dyn Fs, found: &SegmentFile, durable: Index) -> io::Result<bool> {
+    let mut pages = Pages::new(found.file(fs)?, From::Cache)?;
+    let mut at = SEGMENT_HEADER_BYTES;
+    while let Some(position) = pages.find(MAGIC, at)? {
+        if let Ok(frame) = FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?) {
+            return Ok(frame.index.0.saturating_sub(1) <= durable.0);
+        }
+        at = position + 1;
+    }
+    Ok(false)
 }
 
 /// The segments, each under its own name, and other files that could be segments.
