@@ -163,3 +163,6 @@ pub const OMITTED_RANGES_REMEMBERED: usize = 64;
 
 /// The ends of reads that an open segment remembers. A consumer that is further behind the others starts at the sparse index.
 pub const BOOKMARKS_PER_SEGMENT_MAX: usize = 8;
+
+/// The smallest unit that a disk writes or loses.
+pub(crate) const SECTOR_BYTES: usize = 512;

@@ -4,13 +4,14 @@
 //! checksum right, that byte was the error; the payload, which has its own checksum, must be right too. A payload: its checksum
 //! tells which byte has changed if it is only one, or, in a long payload, which bit. Only the broker's own entries are repaired
 //! that way. A batch belongs to its producer, so no byte of it is guessed. But if one changed bit explains the error, the batch
-//! was written whole.
+//! was written whole, unless that bit's sector has only zeros.
 
 use std::io;
 
 use caudal_proto::checksum;
 
 use super::frame::BATCH_UNSUMMED_BYTES;
+use super::limits::SECTOR_BYTES;
 use super::pages::Pages;
 use super::{FRAME_HEADER_BYTES, FrameHeader, Kind, Tip};
 
@@ -81,8 +82,12 @@ pub(super) fn mend_payload(pages: &mut Pages, header: &FrameHeader, position: u6
             return Ok(Payload::Unknown);
         };
         if checksum::crc32c(summed) != header.payload_crc {
-            let bit = changed_bit(summed, header.payload_crc);
-            return Ok(if bit.is_some() { Payload::Damaged } else { Payload::Unknown });
+            let Some((at, _)) = changed_bit(summed, header.payload_crc) else { return Ok(Payload::Unknown) };
+            // A batch often has only a few bytes in its last sector, so an unwritten sector can differ in a single bit.
+            let changed = start + (BATCH_UNSUMMED_BYTES + at) as u64;
+            let sector = pages.get(changed - changed % SECTOR_BYTES as u64, SECTOR_BYTES)?;
+            let is_written = sector.iter().any(|byte| *byte != 0);
+            return Ok(if is_written { Payload::Damaged } else { Payload::Unknown });
         }
         pages.put_right(start, &header.unsummed())?;
         return Ok(Payload::Right);

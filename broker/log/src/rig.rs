@@ -73,6 +73,12 @@ impl Script {
         self.entry(Kind::Batch, 3, timestamp + 2, payload(3, timestamp, bytes, None))
     }
 
+    pub(super) fn with_value(&mut self, value: &[u8]) -> Entry {
+        let mut builder = Builder::new();
+        builder.push(5, None, Some(value), []).unwrap();
+        self.entry(Kind::Batch, 1, 5, builder.finish(Codec::None, None).unwrap())
+    }
+
     pub(super) fn produced(&mut self, id: i64, sequence: i32) -> Entry {
         let producer = Producer { id, epoch: 1, sequence };
         self.entry(Kind::Batch, 2, 5, payload(2, 4, 10, Some(producer)))

@@ -2,7 +2,7 @@
 //!
 //! A *torn tail* is invalid bytes between the durable mark and the end of the log. All other invalid bytes are *damage*. Either
 //! a frame has an intact header but a damaged payload; or intact frames follow after unreadable bytes (a hole); or the log ends
-//! below the durable mark (a lost end). A payload in which one bit has changed is always damage: it was written whole.
+//! below the durable mark (a lost end). One changed bit in a written sector is always damage.
 
 use std::io;
 

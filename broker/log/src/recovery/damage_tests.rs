@@ -98,6 +98,26 @@ fn a_changed_bit_above_the_mark_is_no_torn_tail() {
 }
 
 #[test]
+fn an_unwritten_sector_that_lacks_a_single_bit_is_a_torn_tail() {
+    // Whether the batch is below the durable mark, what its only non-zero byte of a sector becomes, and whether it is torn.
+    for (is_durable, byte, is_torn) in [(false, 0, true), (false, 3, false), (true, 0, false)] {
+        let (mut rig, _) = crashed(BIG, 2, 0);
+        let mut value = [0; 2000];
+        value[1000] = 1;
+        rig.append(&[Script { index: 13, term: 6, offset: 6 }.with_value(&value)]);
+        rig.settle();
+        if is_durable {
+            rig.mark();
+        }
+        rig.damage(1, 0, |bytes| *bytes.iter_mut().rfind(|byte| **byte != 0).unwrap() = byte);
+        rig.remove_indexes();
+        let recovered = rig.restart();
+        let expected = if is_torn { (Index(12), vec![]) } else { (Index(13), vec![(6, 6)]) };
+        assert_eq!((recovered.last_index, ranges(&recovered.damage)), expected, "{is_durable}, {byte}");
+    }
+}
+
+#[test]
 fn what_is_known_of_a_payload_is_put_right() {
     let mut rig = Rig::new(BIG);
     let mut script = Script::start();

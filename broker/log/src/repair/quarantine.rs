@@ -6,10 +6,8 @@ use std::path::PathBuf;
 use caudal_broker_base::ids::Index;
 
 use super::{Built, Stretch};
+use crate::limits::SECTOR_BYTES;
 use crate::{Log, LogStart, Tip, footer, paths};
-
-/// The smallest unit in which a disk fails.
-const SECTOR_BYTES: usize = 512;
 
 impl Log {
     /// Quarantines a log that has just been opened, if it is damaged.
