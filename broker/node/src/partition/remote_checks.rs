@@ -58,6 +58,13 @@ impl RemoteChecks {
             // Only the leader's sweeps would notice that such an object is back.
             is_retained && (is_leader || !is_left_to_sweeps(defect, local_from))
         });
+        // Only another check may permit the deletion of records that had a defect. A sweep sees too little: an object that is
+        // listed again need not be intact, and an orphan can hide some of the offsets of a lost one.
+        if let Some(first) = self.first_defective()
+            && let Some((range, _)) = &mut self.checked
+        {
+            range.end = range.end.min(first);
+        }
         self.suspects.extend(evidence.unreadable.iter().map(|offset| (*offset, false)));
         self.suspects.retain(|offset, _| (log_start..head.link.end).contains(offset));
         for (defect, _) in self.defects.values() {
@@ -148,8 +155,6 @@ impl RemoteChecks {
             let due = before.remove(&defect.number).map_or(0, |(_, due)| due);
             self.defects.insert(defect.number, (defect, due));
         }
-        // An object that is listed again need not be intact.
-        self.checked.take_if(|_| before.values().any(|(defect, _)| defect.is_missing));
         self.defects.extend(before.into_iter().filter(|(_, (defect, _))| !defect.is_missing));
     }
 

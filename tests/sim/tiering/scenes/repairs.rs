@@ -173,6 +173,22 @@ fn an_object_that_the_log_names_replaces_its_local_copy_although_the_next_one_is
 }
 
 #[test]
+fn a_sweep_that_finds_a_longer_orphan_does_not_permit_a_deletion() {
+    let (mut scene, heads) = Scene::with_three_segments();
+    // This has the number of the second object, and the record of the third too.
+    scene.upload_orphan(heads[0], heads[2].link.end);
+    scene.harm(heads[2], Harm::Delete);
+    scene.flip_entry(heads[2]);
+    scene.alter(EAGER[1].0, EAGER[1].1);
+    scene.cluster.pulses(100);
+    assert_eq!(scene.local_starts(), [2]);
+
+    scene.flip_entry(heads[2]);
+    scene.until("the record leaves the disk", |scene| scene.local_starts() == [3]);
+    assert!(scene.is_restored());
+}
+
+#[test]
 fn a_follower_restores_an_object_that_is_lost_after_the_leader_has_checked_it() {
     let (mut scene, heads) = Scene::with_objects(3, 2);
     let follower = (scene.leader() + 1) % 3;
@@ -202,6 +218,16 @@ fn an_object_that_cannot_be_rebuilt_keeps_its_local_copy_until_a_trim() {
         (scene.local_starts(), status.kept_from, status.defective_objects),
         (vec![1], Some(Offset(1)), 2)
     );
+    for _ in 0..30 {
+        scene.cluster.pulses(1);
+        for job in &scene.tiers().jobs {
+            let work = job.task.job.work;
+            assert!(
+                !matches!(work, TierWork::Check { cause: CheckCause::Deletion, .. }),
+                "{work:?} is in vain"
+            );
+        }
+    }
     scene.trim(2);
     scene.until("the rest leaves the disk", |scene| scene.local_starts() == [3]);
     assert_eq!(scene.status().defects, []);
