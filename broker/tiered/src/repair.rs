@@ -109,7 +109,7 @@ impl Objects<'_> {
                 // Only a committed object can replace a local copy. Without such a copy, there is nothing to keep.
                 mark!("tiering: only a listing names the object of local records");
                 let message = format!(
-                    "{} cannot be checked: the next object is unreadable, and so is this broker's record of the upload",
+                    "{} cannot be checked: the next object is unreadable, and this broker's log cannot confirm the upload",
                     self.url(Name::Object(link.object))
                 );
                 let defect = self.describe_defect(&group, Defect::Damaged, *log_start);
