@@ -247,6 +247,7 @@ fn read(
             break (fold, active);
         }
     };
+    survey.discard_later(&**fs, &dir)?;
     if fold.lost_end && survey.take_stray(&**fs, &dir)? {
         return read(from, fs, root, partition, meta, config, distrusted);
     }

@@ -283,8 +283,10 @@ fn a_file_with_frames_is_never_taken_for_a_prepared_one() {
         if gone {
             std::fs::remove_file(rig.segment(3)).unwrap();
         }
-        rig.restart();
-        assert!(std::fs::read(rig.folder().join("0000000004.log.aside")).unwrap() == bytes, "{gone}");
+        // The last segment is searched only if the log would end below its durable mark, which lies in the one before.
+        let (last, name) = if gone { (22, "0000000004.log") } else { (19, "0000000004.log.aside") };
+        assert_eq!(rig.restart().last_index, Index(last));
+        assert!(std::fs::read(rig.folder().join(name)).unwrap() == bytes, "{gone}");
     }
 }
 
@@ -313,6 +315,30 @@ fn zeroed_first_headers_of_the_newest_segments_cost_only_their_entries() {
             assert_eq!(newest, stored_all(&entries[10..]));
         }
     }
+}
+
+#[test]
+fn the_durable_mark_may_lie_among_the_zeroed_entries_of_the_newest_segments() {
+    let (mut rig, _) = crashed(SMALL, 10, 2);
+    let last = rig.frames(4)[2].0;
+    rig.damage(3, SEGMENT_HEADER_BYTES, |bytes| bytes[..FRAME_HEADER_BYTES].fill(0));
+    rig.damage(4, SEGMENT_HEADER_BYTES, |bytes| bytes[..(last - SEGMENT_HEADER_BYTES) as usize].fill(0));
+    let recovered = rig.restart();
+    assert_eq!((recovered.last_index, recovered.lost_end), (Index(22), false));
+}
+
+#[test]
+fn old_frames_after_a_complete_log_are_set_aside() {
+    let (mut rig, _) = crashed(SMALL, 5, 0);
+    let (longer, _) = crashed(SMALL, 12, 0);
+    let header = SEGMENT_HEADER_BYTES as usize;
+    let mut bytes = std::fs::read(rig.segment(1)).unwrap();
+    bytes[..header].copy_from_slice(&std::fs::read(longer.segment(4)).unwrap()[..header]);
+    bytes[header..header + FRAME_HEADER_BYTES].fill(0);
+    std::fs::write(rig.segment(4), &bytes).unwrap();
+    let recovered = rig.restart();
+    assert_eq!((recovered.last_index, recovered.lost_end), (Index(15), false));
+    assert!(std::fs::read(rig.folder().join("0000000004.log.aside")).unwrap() == bytes);
 }
 
 /// The log begins at entry 14. A person copies frames from before that over a later segment.

@@ -73,6 +73,8 @@ pub(super) struct Survey {
     pub(super) active: usize,
     /// The segment that was prepared to follow it.
     pub(super) next: Option<SegmentFile>,
+    /// The files after that one, in order. They have zeros in the place of their first frame.
+    later: Vec<SegmentFile>,
     /// Files that could be segments after the last one.
     strays: Vec<Stray>,
     /// Newer segments whose frames do not follow, because entries before them are gone.
@@ -103,23 +105,43 @@ impl Survey {
         set_aside(fs, &found.path, UNFIT).map_err(OpenError::io(&found.path))
     }
 
-    /// Uses the prepared segment as the newest one if it has frames after a first header that became zeros. Otherwise the log
-    /// would end at `tip`, below its durable mark. Returns whether it did.
+    /// Continues with the first later segment that has frames after a first header that became zeros. Otherwise the log would
+    /// end at `tip`, below its durable mark. Returns whether there was one.
     pub(super) fn take_next(&mut self, fs: &dyn Fs, tip: &Tip, durable: Index) -> Result<bool, OpenError> {
-        let Some(next) = &self.next else { return Ok(false) };
-        let found = next
-            .file(fs)
-            .and_then(|file| Pages::new(file, From::Disk))
-            .and_then(|mut pages| resync(Resume::LastRun, &mut pages, tip, SEGMENT_HEADER_BYTES, durable))
-            .map_err(OpenError::io(&next.path))?;
-        if found.is_none() {
-            return Ok(false);
+        // Nothing can follow the tip after a segment that was left out.
+        let later = self.later.iter().filter(|_| self.unfit.is_empty());
+        let mut newest = None;
+        for candidate in self.next.iter().chain(later) {
+            let found = candidate
+                .file(fs)
+                .and_then(|file| Pages::new(file, From::Disk))
+                .and_then(|mut pages| resync(Resume::LastRun, &mut pages, tip, SEGMENT_HEADER_BYTES, durable))
+                .map_err(OpenError::io(&candidate.path))?;
+            if found.is_some() {
+                newest = Some(candidate.sequence);
+                break;
+            }
         }
-        if let Some(next) = self.next.take() {
-            self.segments.push(SegmentFile { first: First::Other, ..next });
-            self.active += 1;
-        }
+        let Some(newest) = newest else { return Ok(false) };
+        // The segments before it have lost all their frames.
+        self.segments.extend(self.next.take());
+        self.segments.extend(self.later.extract_if(.., |found| found.sequence <= newest));
+        self.active = self.segments.len() - 1;
+        self.segments[self.active].first = First::Other;
         Ok(true)
+    }
+
+    /// Removes the later files that the log does not continue in, or sets them aside.
+    pub(super) fn discard_later(&mut self, fs: &dyn Fs, dir: &Path) -> Result<(), OpenError> {
+        for left in self.later.drain(..) {
+            // If a first header became zeros, the frames after it are still there.
+            if holds_frames(fs, &left.path).map_err(OpenError::io(&left.path))? {
+                set_aside(fs, &left.path, UNFIT).map_err(OpenError::io(&left.path))?;
+            } else {
+                remove(fs, dir, left.sequence)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -141,49 +163,12 @@ pub(super) fn survey(
         fs.sync_dir(dir).map_err(OpenError::io(dir))?;
     }
     sweep_below_start(fs, dir, partition, meta, &mut segments)?;
-    let active = find_newest(fs, &mut segments, Index(meta.durable_index))?;
+    let active = segments.iter().rposition(|found| found.first != First::Zeros).unwrap_or(0);
     let prepared = segments[active].sequence + 1;
     let empty = segments.split_off(active + 1).into_iter();
-    let (next, others): (Vec<_>, Vec<_>) = empty.partition(|found| found.sequence == prepared);
+    let (next, later): (Vec<_>, Vec<_>) = empty.partition(|found| found.sequence == prepared);
     let next = next.into_iter().next();
-    for left in others {
-        // If a first header became zeros, the frames after it are still there.
-        if holds_frames(fs, &left.path).map_err(OpenError::io(&left.path))? {
-            set_aside(fs, &left.path, UNFIT).map_err(OpenError::io(&left.path))?;
-        } else {
-            remove(fs, dir, left.sequence)?;
-        }
-    }
-    Ok(Survey { segments, active, next, strays, unfit: Vec::new() })
-}
-
-/// The position of the newest segment with frames. If the one right after it has some too, [`Survey::take_next`] finds them.
-fn find_newest(fs: &dyn Fs, segments: &mut [SegmentFile], durable: Index) -> Result<usize, OpenError> {
-    let newest = segments.iter().rposition(|found| found.first != First::Zeros).unwrap_or(0);
-    let prepared = segments[newest].sequence + 1;
-    // The first headers of several segments in a row may have become zeros.
-    for (at, found) in segments.iter_mut().enumerate().rev() {
-        if found.sequence > prepared
-            && had_durable_frame(fs, found, durable).map_err(OpenError::io(&found.path))?
-        {
-            found.first = First::Other;
-            return Ok(at);
-        }
-    }
-    Ok(newest)
-}
-
-/// Whether the first intact header in a segment follows an entry that was durable.
-fn had_durable_frame(fs: &dyn Fs, found: &SegmentFile, durable: Index) -> io::Result<bool> {
-    let mut pages = Pages::new(found.file(fs)?, From::Cache)?;
-    let mut at = SEGMENT_HEADER_BYTES;
-    while let Some(position) = pages.find(MAGIC, at)? {
-        if let Ok(frame) = FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?) {
-            return Ok(frame.index.0.saturating_sub(1) <= durable.0);
-        }
-        at = position + 1;
-    }
-    Ok(false)
+    Ok(Survey { segments, active, next, later, strays, unfit: Vec::new() })
 }
 
 /// The segments, each under its own name, and other files that could be segments.
