@@ -213,7 +213,8 @@ impl Pages {
                 self.renewed += 1;
             }
         }
-        if self.renewed > before { sync_anew(&*self.file) } else { Ok(()) }
+        // Not `sync_anew`: this failure would be that of the writes above, and a second sync would only hide it.
+        if self.renewed > before { self.file.sync() } else { Ok(()) }
     }
 
     fn fetch_blocks(&mut self, position: u64, length: usize) -> io::Result<Vec<u8>> {

@@ -3,12 +3,13 @@
 mod damage;
 mod rules;
 
+use std::io::IoSlice;
 use std::path::Path;
 
 use caudal_broker::limits::{JOURNAL_IDLE_MS, JOURNAL_MARK_MS, JOURNAL_MARK_SHARED_MS};
 use caudal_broker::log::journal::{self, Contents, JournalStats};
-use caudal_broker::log::{Fs, OpenMode};
-use caudal_harness::lying_fs::{Fault, ROOT};
+use caudal_broker::log::{Fs, OpenMode, paths};
+use caudal_harness::lying_fs::{Fault, Op, ROOT};
 use caudal_harness::suite::size;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -161,6 +162,30 @@ fn a_fault_at_every_call_of_a_replay() {
             world
         };
         fail_every_call(prepare, World::start);
+    }
+}
+
+/// After a failed writeback, ext4 has some synced blocks only in its cache. A start writes them again.
+#[test]
+fn a_start_that_cannot_write_cached_blocks_again_reports_no_damage() {
+    for seed in (0..size(10, 100)).step_by(2) {
+        for failed_sync in 0..12 {
+            let mut world = World::journaling(seed, ROOMY);
+            let fs = world.disk_of_test().clone();
+            // Dirties the blocks of the acknowledged records, as the next block of the journal does.
+            for path in paths::journal_paths(root()) {
+                let file = fs.open(&path, OpenMode::ReadWrite).expect("a file");
+                file.write_at(&[IoSlice::new(&world.content(&path))], 0).expect("a healthy disk");
+            }
+            fs.fail_writeback("journal");
+            world.stop();
+
+            // Each start checks that no log has a lost end, and that every synced entry is there.
+            world.power_on_cut = false;
+            fs.fail(Op::Sync, "journal", failed_sync, Fault::Io);
+            world.start();
+            world.run(&Crash { power: true });
+        }
     }
 }
 

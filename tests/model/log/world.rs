@@ -84,7 +84,7 @@ pub(crate) struct World {
     pub(super) log_start_before: Offset,
     /// Batches that a reader still holds, and what they were.
     held: Vec<(Bytes, Bytes)>,
-    power_on_cut: bool,
+    pub(super) power_on_cut: bool,
     journal: Option<JournalConfig>,
     pub(super) neighbors: Vec<Neighbor>,
     /// How many neighbors write in each round.
