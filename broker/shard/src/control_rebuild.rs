@@ -108,13 +108,24 @@ impl Alone<'_> {
             }
         }
         // An earlier rebuild may have set the counters ahead of the clock, and its snapshot may be lost now.
-        let lead_ms = record.generation.saturating_sub(1).cast_signed().saturating_mul(REBUILD_LEAD_MS);
+        let lead_ms = self.most_rebuilds(&record).cast_signed().saturating_mul(REBUILD_LEAD_MS);
         catalog.rebuild(self.identity.node, &records, now_ms.saturating_add(lead_ms));
         let (index, term) = self.new_position(&record);
         let voters = Voters { voters: vec![control.0], ..Voters::default() };
         self.tell().map_err(|e| Fatal::file("write", &paths::rebuilt_path(self.root), e))?;
         Generation { replica: control, index, term, append_time: now_ms, voters, catalog: catalog.snapshot() }
             .write(self.fs, self.root, meta)
+    }
+
+    /// An upper bound for the number of earlier rebuilds. The control log's generation counts them, but may be lost with the meta
+    /// log. Each rebuild also needed a start, which raised the term of every other partition.
+    fn most_rebuilds(&self, control: &PartitionMeta) -> u64 {
+        let mut most = control.generation.saturating_sub(1);
+        for (_, (record, log)) in self.logs.iter().flatten().filter(|(id, _)| **id != ID) {
+            let last_term = log.as_ref().map_or(0, |log| log.last_term.0);
+            most = most.max(record.term).max(last_term);
+        }
+        most
     }
 
     /// Writes a note for operators, and syncs it.

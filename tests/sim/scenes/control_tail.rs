@@ -3,6 +3,7 @@
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
+use caudal_broker::limits::REBUILD_LEAD_MS;
 use caudal_broker::log::{Fs, MetaChange, MetaField, MetaLog, OpenMode, paths};
 use caudal_broker::state::{Catalog, Command, Request, TopicAlteration};
 
@@ -89,16 +90,19 @@ fn two_rebuilds_at_the_same_time_issue_different_producer_ids() {
     let mut world = single_broker();
     let mut revisions = Vec::new();
     for _ in 0..2 {
+        let others = crate::agreement::partitions().into_iter().filter(|id| *id != PartitionId::CONTROL);
+        let term = others.map(|id| world.probe(0, id).expect("a replica").term.0).max().expect("a partition");
         world.crash_as(0, Crash::ProcessDies);
-        // Without the control log and the meta log, nothing records the previous rebuild.
+        // Without the control log and the meta log, only the terms tell of the previous rebuild.
         let fs = world.hosts[0].fs.clone();
         fs.remove_dir_all(&control_directory()).expect("a log");
         for sequence in [1, 2] {
             fs.remove_file(&paths::meta_path(root(), sequence)).expect("a meta log");
         }
         world.hosts[0].control_ruined = true;
-        // The clock shows the year 2096 at each start, and is then set back.
-        let true_ms = std::mem::replace(&mut world.now.wall_ms, 4_000_000_000_000);
+        // The clock shows the year 2096 at each start, less the lead for those terms, and is then set back.
+        let wrong_ms = 4_000_000_000_000 - term.cast_signed() * REBUILD_LEAD_MS;
+        let true_ms = std::mem::replace(&mut world.now.wall_ms, wrong_ms);
         world.start(0);
         world.now.wall_ms = true_ms;
         world.pulses(5);
@@ -123,6 +127,23 @@ fn each_rebuild_raises_the_revision_even_if_the_previous_snapshot_is_lost() {
         world.hosts[0].control_ruined = true;
         world.start(0);
         world.pulses(5);
+        revisions.push(catalog(&world).revision());
+    }
+    assert!(revisions.is_sorted_by(|earlier, later| earlier < later), "{revisions:?}");
+}
+
+#[test]
+fn a_rebuild_raises_the_revision_even_if_the_meta_log_is_lost_too() {
+    let mut world = single_broker();
+    let mut revisions = Vec::new();
+    for loses_meta_log in [false, false, false, true, false, true] {
+        if loses_meta_log {
+            world.lose_meta_log(0);
+        }
+        world.crash_as(0, Crash::ProcessDies);
+        world.hosts[0].fs.remove_dir_all(&control_directory()).expect("a log");
+        world.hosts[0].control_ruined = true;
+        restart(&mut world);
         revisions.push(catalog(&world).revision());
     }
     assert!(revisions.is_sorted_by(|earlier, later| earlier < later), "{revisions:?}");
