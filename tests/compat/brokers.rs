@@ -1,7 +1,6 @@
 //! Brokers over the data folders of a release: one alone, or a cluster of three.
 
 use std::fs::File;
-use std::io;
 use std::path::Path;
 
 use caudal_client::Client;
@@ -41,31 +40,12 @@ impl Brokers {
     pub(crate) fn start(folder: &Path, kind: Kind, more: &[&str]) -> Brokers {
         let folder = folder.join(kind.name());
         std::fs::create_dir_all(&folder).unwrap();
-        let start = |number: usize, settings: &[String]| -> io::Result<Broker> {
-            let settings = settings.iter().map(String::as_str).chain(more.iter().copied());
-            Broker::start(&folder.join(number.to_string()), &settings.collect::<Vec<_>>())
-        };
         if kind == Kind::Alone {
-            return Brokers {
-                all: vec![start(1, &["kafka.listen=127.0.0.1:0".to_owned()]).unwrap()],
-                _turn: None,
-            };
+            let settings = [&["kafka.listen=127.0.0.1:0"], more].concat();
+            return Brokers { all: vec![Broker::start(&folder.join("1"), &settings).unwrap()], _turn: None };
         }
         let turn = wait_for_turn();
-        let settings = |number: usize| {
-            let (peer, seeds) = (PEERS[number - 1], PEERS.join(","));
-            [
-                format!("peer.listen={peer}"),
-                format!("cluster.seeds={seeds}"),
-                format!("node.rack=rack-{number}"),
-            ]
-        };
-        let all = std::thread::scope(|scope| {
-            let start = &start;
-            let starting = [1, 2, 3].map(|number| scope.spawn(move || start(number, &settings(number))));
-            starting.into_iter().map(|start| start.join().unwrap().unwrap()).collect()
-        });
-        Brokers { all, _turn: Some(turn) }
+        Brokers { all: start_members(&folder, &[1, 2, 3], more), _turn: Some(turn) }
     }
 
     /// As `--brokers` takes them.
@@ -109,9 +89,26 @@ impl Brokers {
     }
 }
 
+/// Starts these brokers of the cluster of three, which are numbered from 1. The caller holds the lock of [`wait_for_turn`].
+pub(crate) fn start_members(directory: &Path, numbers: &[usize], more: &[&str]) -> Vec<Broker> {
+    let start = |number: usize| {
+        let peer = format!("peer.listen={}", PEERS[number - 1]);
+        let seeds = format!("cluster.seeds={}", PEERS.join(","));
+        let rack = format!("node.rack=rack-{number}");
+        let settings = [&[peer.as_str(), seeds.as_str(), rack.as_str()], more].concat();
+        Broker::start(&directory.join(number.to_string()), &settings).unwrap()
+    };
+
+    // A broker is not ready without a majority, so they start together.
+    std::thread::scope(|scope| {
+        let starting: Vec<_> = numbers.iter().map(|number| scope.spawn(move || start(*number))).collect();
+        starting.into_iter().map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
 /// Tests of all checkouts take turns at [`PEERS`]. The wait has no limit of its own: it lasts as long as the tests before it, whose
 /// waits are bounded, and the lock is released when its holder exits.
-fn wait_for_turn() -> File {
+pub(crate) fn wait_for_turn() -> File {
     let path = std::env::temp_dir().join("caudal-compat-peers.lock");
     // Another user may own the file, and a lock needs no write permission.
     let file = File::open(&path).or_else(|_| File::create(&path)).unwrap();

@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod client;
+pub mod message_set;
 mod sasl;
 pub mod sequences;
 pub mod sessions;

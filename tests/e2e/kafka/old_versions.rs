@@ -1,12 +1,12 @@
 //! Request versions that Kafka 4 has dropped, and that older clients need.
 
-use bytes::BufMut;
 use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_commit, offset_fetch};
 use caudal_proto::batch;
 use caudal_tests::batches::WHEN;
 use caudal_tests::kafka::client::{Client, produce_request};
+use caudal_tests::kafka::message_set::message;
 
 use super::with_topic;
 
@@ -21,22 +21,6 @@ async fn offsets_can_be_committed_with_version_1() {
     let fetch =
         offset_fetch::Request { group_id: "g".into(), topics: Some(vec![topic]), ..Default::default() };
     assert_eq!(client.ask(1, &fetch).await.topics[0].partitions[0].committed_offset, 7);
-}
-
-/// A message set with one message.
-fn message(format: u8, codec: u8, key: Option<&str>, value: Option<&str>) -> Vec<u8> {
-    let mut body = vec![format, codec];
-    if format == 1 {
-        body.put_i64(WHEN);
-    }
-    for field in [key, value] {
-        body.put_i32(field.map_or(-1, |text| text.len() as i32));
-        body.put_slice(field.unwrap_or_default().as_bytes());
-    }
-    let mut set = vec![0; 8];
-    set.put_u32(4 + body.len() as u32);
-    set.put_u32(crc32fast::hash(&body));
-    [set, body].concat()
 }
 
 async fn produce(client: &mut Client, version: i16, set: Vec<u8>) -> (ErrorCode, i64) {
