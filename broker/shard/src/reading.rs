@@ -34,7 +34,7 @@ pub(super) enum Work {
     /// Reads entries for followers that catch up, for this incarnation of the partition.
     CatchUp { incarnation: u64, can_wait: bool },
     /// Reads entries for a replica that has damaged ones.
-    Lend { to: ReplicaId, lending: Box<Lending> },
+    Lend { to: ReplicaId, wanted: peer::Entries, lending: Box<Lending> },
     /// Begins to repair a damaged stretch.
     Repair { number: u64, stretch: Stretch, producers: Option<Vec<ProducerFrame>> },
     /// Continues a repair with entries of another replica.
@@ -86,9 +86,9 @@ impl LogRead {
                     LogEvent::EntriesRead { incarnation, from, prev, entries },
                 ))
             }
-            Work::Lend { to, lending } => {
+            Work::Lend { to, wanted, lending } => {
                 let message = attempt(|| lending.run(partition, &reader));
-                ShardInput::Repair(RepairStep::Lent { partition, to, message })
+                ShardInput::Repair(RepairStep::Lent { partition, to, wanted, message })
             }
             Work::ReadClean { to, range, clean_to, .. } => {
                 // A failed read does not prove that the records are missing, so the response covers no offsets.

@@ -41,7 +41,7 @@ pub enum RepairStep {
         progress: Option<Box<Progress>>,
     },
     /// The response to another replica has been read; `None` if that failed.
-    Lent { partition: PartitionId, to: ReplicaId, message: Option<Box<peer::Message>> },
+    Lent { partition: PartitionId, to: ReplicaId, wanted: peer::Entries, message: Option<Box<peer::Message>> },
 }
 
 /// The repairs of a shard.
@@ -69,6 +69,8 @@ struct Repair {
     stretch: Stretch,
     /// How many earlier attempts built a wrong file. Each attempt asks another replica first.
     attempt: usize,
+    /// The replica that sent the last entries. It is asked first for those up to this index.
+    source: Option<(ReplicaId, Index)>,
     /// Set if the stretch begins at another replica's log start.
     start: Option<Box<peer::Snapshot>>,
 }
@@ -163,14 +165,16 @@ impl Shard {
                     self.worked(now, partition, repair, progress.map(|progress| *progress));
                 }
             }
-            RepairStep::Lent { partition, to, message } => self.lent(now, partition, to, message),
+            RepairStep::Lent { partition, to, wanted, message } => {
+                self.lent(now, partition, (to, wanted), message)
+            }
         }
     }
 
     pub(super) fn repair_message(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
         match message.wanted {
-            _ if self.repairs.is_reopening(&partition) => {}
-            Some(wanted) => self.lend(partition, ReplicaId(message.from), wanted),
+            Some(wanted) => self.lend(now, partition, ReplicaId(message.from), wanted),
+            None if self.repairs.is_reopening(&partition) => {}
             None => self.fetched(now, partition, message),
         }
     }
@@ -197,7 +201,7 @@ impl Shard {
             return;
         }
         let number = self.repairs.next_number();
-        self.start_attempt(partition, Repair { number, stretch, attempt: 0, start: None });
+        self.start_attempt(partition, Repair { number, stretch, attempt: 0, source: None, start: None });
         self.tell_damage(partition);
     }
 
@@ -238,7 +242,7 @@ impl Shard {
             }
             Some(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
                 mark!("repair: the checksum chain rejects another replica's entries");
-                self.start_attempt(partition, Repair { attempt: repair.attempt + 1, ..repair });
+                self.start_attempt(partition, Repair { attempt: repair.attempt + 1, source: None, ..repair });
             }
             Some(Progress::Differs(rebuild)) => {
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");

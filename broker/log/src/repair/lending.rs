@@ -8,7 +8,7 @@ use caudal_broker_base::mark;
 use super::Stretch;
 use super::sources::Sources;
 use crate::producers::{ProducerFold, ProducerFrame};
-use crate::{Entry, FRAME_HEADER_BYTES, ReadError, Reader, SegmentHeader, footer, paths};
+use crate::{Entry, FRAME_HEADER_BYTES, Reader, SegmentHeader, footer, paths};
 
 /// The result of [`Reader::lend`].
 #[derive(Debug, PartialEq, Eq)]
@@ -20,7 +20,8 @@ pub enum Loan {
 }
 
 impl Reader {
-    /// Reads about `max_bytes` of the entries from `first` to `last`. `stretch` contains the first.
+    /// Reads about `max_bytes` of the entries from `first` to `last`. `stretch` contains the first. Entries that the log has
+    /// deleted since `stretch` was taken look damaged, so the caller must check its start again.
     ///
     /// # Errors
     /// The file system fails, or the segment has changed since `stretch` was taken.
@@ -33,9 +34,9 @@ impl Reader {
         let segments = self.shared().segments();
         let loan = match self.chained_entries(first, last.next(), max_bytes) {
             Ok((Some(prev), entries)) => return Ok(Loan::Entries { prev, entries }),
-            Err(ReadError::DamagedEntry { .. }) => self.salvage(stretch, (first, last), max_bytes)?,
             Ok(_) => return Err(io::Error::other("the entries were truncated")),
-            Err(error) => return Err(io::Error::other(error)),
+            // To an ordinary read, the entries of a missing first segment are not damaged, but below the log's start.
+            Err(_) => self.salvage(stretch, (first, last), max_bytes)?,
         };
         // A file that was truncated, deleted or replaced meanwhile looks damaged, and that must not count towards a loss.
         let is_unchanged = std::sync::Arc::ptr_eq(&segments, &self.shared().segments());

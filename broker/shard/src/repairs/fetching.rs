@@ -35,6 +35,20 @@ impl Fetch {
     fn misses_a_peer(&self, peers: &RepairPeers) -> bool {
         peers.is_any_down || peers.up.iter().any(|replica| !self.responses.contains_key(replica))
     }
+
+    /// The last entry that none of the responding replicas can send, from the first requested one on.
+    fn lacked_to(&self) -> Index {
+        let mut last = u64::MAX;
+        for response in self.responses.values() {
+            let lacked_to = match (response.lack(), &response.start) {
+                (Lack::Deleted, Some(start)) => start.index,
+                (Lack::Damaged | Lack::Deleted, _) if response.damaged_to > 0 => response.damaged_to,
+                _ => continue,
+            };
+            last = last.min(lacked_to);
+        }
+        Index(last)
+    }
 }
 
 impl Shard {
@@ -65,16 +79,20 @@ impl Shard {
     pub(super) fn ask_next(&mut self, now: Now, partition: PartitionId) {
         let Some((repair, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else { return };
         let peers = self.node.repair_peers(partition);
-        let mut in_turn = peers.up.iter().copied().cycle().skip(repair.attempt).take(peers.up.len());
-        let next =
-            in_turn.find(|replica| !fetch.asked.contains(replica) && !fetch.responses.contains_key(replica));
+        let (first, mut last) = fetch.run;
+        let source = repair.source.filter(|(replica, until)| first <= *until && peers.up.contains(replica));
+        let in_turn = peers.up.iter().copied().cycle().skip(repair.attempt).take(peers.up.len());
+        let mut candidates = source.map(|(replica, _)| replica).into_iter().chain(in_turn);
+        let next = candidates
+            .find(|replica| !fetch.asked.contains(replica) && !fetch.responses.contains_key(replica));
         let Some(to) = next else { return self.end_pass(now, partition, &peers) };
         fetch.asked.push(to);
         fetch.due = self.ticks + REPAIR_ANSWER_TICKS;
+
         // After its damaged entries, an earlier replica is preferred again: the later ones may have another history.
-        let (first, mut last) = fetch.run;
-        for response in fetch.responses.values().filter(|response| response.lack() == Lack::Damaged) {
-            last = Index(response.damaged_to).clamp(first, last);
+        last = fetch.lacked_to().clamp(first, last);
+        if let Some((_, until)) = source.filter(|(replica, _)| *replica == to) {
+            last = last.min(until);
         }
         let wanted = Some(peer::Entries { first: first.0, last: last.0, request: fetch.request });
         let message = Box::new(peer::Message { wanted, ..peer::Message::default() });
@@ -86,6 +104,9 @@ impl Shard {
         let Some(open) = self.logs.get(&partition) else { return };
         let Some((repair, waits)) = self.repairs.running.get_mut(&partition) else { return };
         let Waits::Entries(fetch) = waits else { return };
+        let from = ReplicaId(message.from);
+        let gives_no_reason = message.repair.as_ref().is_some_and(|it| it.lack() == Lack::Unspecified);
+        let is_unknown = gives_no_reason && message.lacks > 0;
         // Release 0.6.0 gives no reason, and responds only while it takes part in Raft.
         let of_old_release =
             peer::RepairResponse { request: fetch.request, intact: true, ..Default::default() };
@@ -108,12 +129,19 @@ impl Shard {
             |entry: &&Entry| (open.log.term_of(entry.index)..=open.log.last().1).contains(&entry.term);
         entries.truncate(entries.iter().take_while(is_possible).count());
         if let Some(rebuild) = fetch.rebuild.take_if(|_| !entries.is_empty()) {
+            let until = match repair.source {
+                Some((replica, until)) if replica == from && fetch.run.0 <= until => until,
+                _ => fetch.lacked_to(),
+            };
+            repair.source = Some((from, until));
             *waits = Waits::Work;
             let work = Work::GoOn { number: repair.number, rebuild, prev: message.prev, entries };
             return self.work_on(partition, work);
         }
-        let from = ReplicaId(message.from);
-        fetch.responses.insert(from, response);
+        // Such a replica counts as silent, except that the next one is asked at once.
+        if !is_unknown {
+            fetch.responses.insert(from, response);
+        }
         if fetch.asked.last() == Some(&from) {
             self.ask_next(now, partition);
         }
@@ -161,10 +189,22 @@ impl Shard {
         if is_quarantined {
             self.request_replacement(now, partition, verdict == Verdict::Replace);
         }
+        // A replica that is being opened again responds in a moment.
+        let is_any_silent = peers.up.iter().any(|replica| !fetch.responses.contains_key(replica));
+        if is_any_silent && self.ticks < fetch.began + REPAIR_ANSWER_TICKS {
+            return self.repeat_pass(partition, repair, fetch);
+        }
         if verdict != Verdict::Replace && (fetch.misses_a_peer(peers) || !is_quarantined) {
             self.tell_unavailable(partition, &repair.stretch);
         }
         self.wait_for_peers(now, partition, (repair, fetch), peers);
+    }
+
+    /// Asks the silent replicas again within a second.
+    fn repeat_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
+        fetch.asked.clear();
+        fetch.due = self.ticks;
+        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
     }
 
     /// Schedules the next pass. A new repair would first have to read the whole segment again.

@@ -1,6 +1,7 @@
 //! Responds to another replica's request for entries that are damaged there.
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::mark;
 use caudal_broker_log::{Entry, Kind, Loan, Reader, Stretch};
 use caudal_broker_node::consensus::voters_to_peer;
 use caudal_broker_node::{LogEvent, Now, producer_to_peer};
@@ -32,9 +33,21 @@ enum Content {
 }
 
 impl Shard {
-    /// Sends no response if the answer is not certain yet. The request is then repeated.
-    pub(super) fn lend(&mut self, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
-        let Some(open) = self.logs.get(&partition) else { return };
+    pub(super) fn lend(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
+        // The scan of a damaged segment can take longer than the requester waits before it asks again. Its response follows.
+        if self.repairs.lending.contains(&(partition, to)) {
+            return;
+        }
+        let Some(lending) = self.prepare_lending(partition, wanted) else {
+            return self.respond_unknown(now, partition, to, wanted);
+        };
+        self.repairs.lending.insert((partition, to));
+        self.work_on(partition, Work::Lend { to, wanted, lending: Box::new(lending) });
+    }
+
+    /// `None` if the log is not open, or the entry is being written or deleted.
+    fn prepare_lending(&self, partition: PartitionId, wanted: peer::Entries) -> Option<Lending> {
+        let open = self.logs.get(&partition).filter(|_| !self.repairs.is_reopening(&partition))?;
         let probe = self.node.probe(partition);
         let first = Index(wanted.first);
         let mut last = Index(wanted.last).min(open.log.written());
@@ -46,10 +59,9 @@ impl Shard {
             Content::Start { start: stored_start(open), generation: open.meta.generation }
         } else if first > open.log.last().0 {
             Content::None(Lack::NotReached)
-        } else if let Some(stretch) = open.log.stretch_with(first).filter(|_| first <= last) {
-            Content::Entries { stretch, last }
         } else {
-            return;
+            let stretch = open.log.stretch_with(first).filter(|_| first <= last)?;
+            Content::Entries { stretch, last }
         };
         let certain_end = !open.meta.doubtful_tail && (probe.is_some() || open.log.is_quarantined());
         let is_damaged = open.log.is_damaged() || open.log.has_damaged_clean_files();
@@ -61,26 +73,40 @@ impl Shard {
             voters_index: open.meta.applied,
             ..peer::RepairResponse::default()
         };
-        // The scan of a damaged segment can take longer than the requester waits before it asks again.
-        if self.repairs.lending.insert((partition, to)) {
-            self.work_on(
-                partition,
-                Work::Lend { to, lending: Box::new(Lending { first, response, content }) },
-            );
-        }
+        Some(Lending { first, response, content })
     }
 
     pub(super) fn lent(
         &mut self,
         now: Now,
         partition: PartitionId,
-        to: ReplicaId,
+        (to, wanted): (ReplicaId, peer::Entries),
         message: Option<Box<peer::Message>>,
     ) {
         self.repairs.lending.remove(&(partition, to));
-        if let Some(message) = message {
-            self.log_event(now, partition, LogEvent::RepairMessage { to, message });
+        let Some(message) = message else { return self.respond_unknown(now, partition, to, wanted) };
+
+        // A segment that retention has deleted meanwhile looks damaged, and that must not count towards a loss.
+        let is_damaged = message.repair.as_ref().is_some_and(|response| response.lack() == Lack::Damaged);
+        let open = self.logs.get(&partition);
+        let is_retained = open.is_some_and(|open| open.log.start().first_index.0 <= wanted.first);
+        if is_damaged && !is_retained {
+            return self.respond_unknown(now, partition, to, wanted);
         }
+        self.log_event(now, partition, LogEvent::RepairMessage { to, message });
+    }
+
+    /// Responds without saying that this replica is intact, or that it lacks the entry.
+    fn respond_unknown(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
+        // Release 0.6.0 takes every response without entries for a lack.
+        if wanted.request == 0 {
+            return;
+        }
+        mark!("repair: a replica cannot tell whether it has an entry");
+        let response = peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
+        let repair = Some(Box::new(response));
+        let message = Box::new(peer::Message { lacks: wanted.first, repair, ..peer::Message::default() });
+        self.log_event(now, partition, LogEvent::RepairMessage { to, message });
     }
 }
 
@@ -92,6 +118,7 @@ impl Lending {
             Content::None(lack) => response.set_lack(lack),
             Content::Start { start, generation } => {
                 response.set_lack(Lack::Deleted);
+                response.damaged_to = start.index;
                 if let Some(producers) = reader.producers_at_start(partition, generation) {
                     let producers = producers.iter().map(producer_to_peer).collect();
                     response.start = Some(peer::Snapshot { producers, ..start });

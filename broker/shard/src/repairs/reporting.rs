@@ -8,9 +8,6 @@ use crate::{OpenLog, Shard, ShardEffect};
 /// How many ranges of offsets a message lists.
 const RANGES_TOLD: usize = 3;
 
-const ADVICE: &str =
-    "start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\"";
-
 impl Shard {
     /// Reports the damage of a log, if it has changed.
     pub(crate) fn tell_damage(&mut self, partition: PartitionId) {
@@ -51,7 +48,8 @@ impl Shard {
             )
         } else if log.is_quarantined() {
             format!(
-                "{damaged} on this disk are damaged, and no reachable replica has a copy: the replica cannot vote or lead without them; {ADVICE}"
+                "{damaged} on this disk are damaged, and no reachable replica has a copy: the replica cannot vote or lead without them; {}",
+                self.advice(partition)
             )
         } else if let Some(range) = unavailable.first() {
             let effect = if reader.lost_at(range.first).is_some() {
@@ -71,12 +69,22 @@ impl Shard {
         })
     }
 
+    /// What an operator can do for a replica that waits for the others.
+    fn advice(&self, partition: PartitionId) -> &'static str {
+        if self.node.repair_peers(partition).is_any_down {
+            "start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\""
+        } else {
+            "if that persists, see the runbook \"Records are corrupt\""
+        }
+    }
+
     /// What remains to be said about a log that has been repaired.
     fn describe_past_damage(&self, partition: PartitionId, open: &OpenLog) -> Option<String> {
         if open.meta.doubtful_tail {
             return Some(format!(
                 "the replica was damaged, and may have lost the end of its log: it cannot vote until it has heard from a leader, \
-                 or from all other replicas; {ADVICE}"
+                 or from all other replicas; {}",
+                self.advice(partition)
             ));
         }
         let mut lost = self.repairs.losses.get(&partition)?.clone();
