@@ -255,6 +255,7 @@ fn field(what: &MetaField) -> String {
         MetaField::Head(head) => format!("head={}", head.link.object.number),
         MetaField::Marked(term) => format!("marked={term}"),
         MetaField::DoubtfulTail(is_doubtful) => format!("doubtful-tail={is_doubtful}"),
+        MetaField::Closed => "closed".to_owned(),
         MetaField::Removed => "removed".to_owned(),
     }
 }

@@ -120,6 +120,7 @@ impl Disk {
     }
 
     /// For a clean stop: empties the journal, and syncs the records of the meta log that could wait for another sync.
+    /// If logs have been closed, it records that too.
     ///
     /// # Errors
     /// As [`Disk::run`].
@@ -127,6 +128,7 @@ impl Disk {
         self.check_meta()?;
         self.guarded(|disk| disk.journal.as_mut().map_or(Ok(()), Journal::drain))?;
         self.guarded(|disk| disk.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e)))?;
+        self.guarded(|disk| disk.meta.write_trailer().map_err(|e| Fatal::new("write", "the meta log", e)))?;
         self.check_meta()
     }
 

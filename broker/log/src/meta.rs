@@ -6,12 +6,13 @@
 //! then does the new one take further records. So an old file that is still valid never lacks a record.
 
 mod apply;
+mod clean_stop;
 mod mend;
 mod orphans;
 mod record;
 mod seen;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -102,6 +103,10 @@ pub struct MetaLog {
     chain: u32,
     next_record: u64,
     synced_mark: seen::SyncedMarkFile,
+    /// The logs that this process will not write again.
+    closed: BTreeSet<PartitionId>,
+    /// The logs that the previous process did not close; `None` unless it shut down gracefully.
+    previous_exceptions: Option<BTreeSet<PartitionId>>,
     verified: bool,
     failed: bool,
     /// Waits briefly for space on a full disk; `false` if waiting is of no use.
@@ -190,9 +195,16 @@ impl MetaLog {
         self.guarded(|log| {
             let mut changed = BTreeMap::new();
             for change in changes {
+                if change.what == MetaField::Closed {
+                    log.closed.insert(change.partition);
+                    continue;
+                }
                 let before = changed.remove(&change.partition);
                 let before = before.or_else(|| log.partitions.get(&change.partition).cloned());
                 changed.insert(change.partition, apply::apply(before, change)?);
+            }
+            if changed.is_empty() {
+                return Ok(());
             }
             changed.values().try_for_each(record::check_size)?;
             changed.values().for_each(|meta| log.synced_mark.mark.note(meta));

@@ -293,6 +293,9 @@ pub enum MetaField {
     Marked(Term),
     /// See [`PartitionMeta::doubtful_tail`]; durable before the log is repaired.
     DoubtfulTail(bool),
+    /// The durable mark covers every acknowledged entry, and this process writes no more. It changes no record: see
+    /// [`MetaLog::was_closed`](super::MetaLog::was_closed).
+    Closed,
     /// The partition is deleted; durable before its folder is removed.
     Removed,
 }
@@ -301,7 +304,7 @@ impl MetaField {
     /// Whether the round must sync the meta log for this change.
     pub fn must_sync(&self) -> bool {
         match self {
-            MetaField::Commit(_) | MetaField::Durable { .. } => false,
+            MetaField::Commit(_) | MetaField::Durable { .. } | MetaField::Closed => false,
             MetaField::Created { .. }
             | MetaField::HardState { .. }
             | MetaField::Conf { .. }

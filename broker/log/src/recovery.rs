@@ -68,6 +68,8 @@ pub struct Recovered {
     pub lost_end: bool,
     /// The log seems to end there only because the disk cannot read what follows.
     pub unread_end: bool,
+    /// No entry after the durable mark was acknowledged. An opening cannot know that, so the caller sets it.
+    pub is_mark_exact: bool,
     /// Files of newer segments whose entries do not follow the log's last one.
     unfit: Vec<PathBuf>,
     /// Whether everything came from the disk itself. If the file system cannot do that, the cache may hide a failed write-back
@@ -409,6 +411,7 @@ fn assemble(
         holes,
         lost_end: fold.lost_end,
         unread_end: fold.unread_end,
+        is_mark_exact: false,
         unfit,
         verified: fold.verified,
         put_right: fold.put_right,

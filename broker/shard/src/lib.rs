@@ -422,8 +422,25 @@ impl Shard {
                 round.meta.push(MetaChange { partition, what: MetaField::Guarded { written_ends: 0 } });
             }
         }
+        for partition in self.logs_with_exact_marks() {
+            round.meta.push(MetaChange { partition, what: MetaField::Closed });
+        }
         self.written_ends.close();
         (!round.is_empty()).then_some(round)
+    }
+
+    /// The logs whose durable marks cover every acknowledged entry after the last round.
+    fn logs_with_exact_marks(&self) -> Vec<PartitionId> {
+        if !self.is_drained() {
+            return Vec::new();
+        }
+        let mut partitions = self.logs.open_partitions();
+        for (partition, found) in self.logs.found() {
+            if found.log.as_ref().is_ok_and(|recovered| recovered.is_mark_exact) {
+                partitions.push(partition);
+            }
+        }
+        partitions
     }
 
     fn next_round(&mut self) -> u64 {

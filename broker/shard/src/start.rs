@@ -106,6 +106,7 @@ impl Start {
         has_peers: bool,
         now_ms: i64,
     ) -> Result<(MetaLog, Control), StartError> {
+        note_exact_marks(&meta, logs);
         if let Some(why) = unread_control(logs) {
             return Err(StartError::Unread { why });
         }
@@ -196,6 +197,15 @@ pub fn listed_logs(meta: &MetaLog) -> impl Iterator<Item = (&PartitionId, &Parti
 pub fn newest_dates(logs: &[Logs]) -> Vec<i64> {
     let recovered = logs.iter().flat_map(BTreeMap::values).filter_map(|(_, log)| log.as_ref().ok());
     recovered.filter(|log| log.last_index > Index(0)).map(|log| log.append_time).collect()
+}
+
+/// After a graceful shutdown, damage in a log is no reason to doubt its tail.
+fn note_exact_marks(meta: &MetaLog, logs: &mut [Logs]) {
+    for (partition, (_, log)) in logs.iter_mut().flatten() {
+        if let Ok(recovered) = log {
+            recovered.is_mark_exact = meta.was_closed(*partition);
+        }
+    }
 }
 
 /// Why this broker's replica of the control partition cannot be read, although nothing says that it is lost. Without the list

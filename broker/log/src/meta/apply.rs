@@ -71,6 +71,7 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
         MetaField::Guarded { written_ends } => (meta.guarded, meta.written_ends) = (true, *written_ends),
         MetaField::Marked(term) => meta.marked_term = term.0,
         MetaField::DoubtfulTail(is_doubtful) => meta.doubtful_tail = *is_doubtful,
+        MetaField::Closed => {}
         MetaField::Inherited(successor) => meta = inherited(meta, successor),
         MetaField::Removed => {
             meta = PartitionMeta { replica_id: meta.replica_id, removed: true, ..Default::default() };

@@ -69,6 +69,8 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
     else {
         return Err(Error::Missing { root: root.to_owned() });
     };
+    let tail = bytes.get(scan.end as usize..).unwrap_or_default();
+    let previous_exceptions = clean_stop::decode(tail, scan.chain);
     let cut = cut(&*file, &bytes, scan.end).and_then(|()| pages::clear(&*file, &unreadable, scan.end));
     cut.map_err(|e| at(&path, e))?;
     let room = rewrite_bytes + ROOM_AHEAD;
@@ -91,6 +93,8 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
         chain: scan.chain,
         next_record: scan.next,
         synced_mark,
+        closed: BTreeSet::new(),
+        previous_exceptions,
         verified,
         failed: false,
         waits: || false,
@@ -145,6 +149,8 @@ fn create(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64, mark: SyncedMark) ->
         chain,
         next_record: 1,
         synced_mark,
+        closed: BTreeSet::new(),
+        previous_exceptions: None,
         verified: true,
         failed: false,
         waits: || false,

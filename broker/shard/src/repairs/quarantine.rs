@@ -25,7 +25,7 @@ impl Shard {
     ) {
         recovered.log.note_holes(&recovered.holes);
         let known = self.repairs.reopening.remove(&partition);
-        let is_mark_exact = known.is_some();
+        let is_mark_exact = known.is_some() || recovered.is_mark_exact;
         let known = known.unwrap_or_default();
         recovered.log.note_damaged(&known.damaged);
         if known.leaves_raft || recovered.needs_quarantine(meta) {
