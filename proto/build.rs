@@ -50,6 +50,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "Message.clean_range",
         "Message.transaction",
         "Message.repair",
+        "Message.verification",
         "Beat.cleaning",
     ];
     let rare = rare.map(|field| format!(".caudal.peer.v1.{field}"));

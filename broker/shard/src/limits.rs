@@ -39,6 +39,15 @@ pub const REPAIR_RETRY_TICKS: u64 = 100;
 /// Ticks after which entries that no replica had are asked for again; that happens at once when another broker comes back.
 pub const REPAIR_AGAIN_TICKS: u64 = 6000;
 
+/// Ticks for which a repair must have failed before its replica may be replaced. An operator may free disk space meanwhile.
+pub const REPAIR_FAILURE_TICKS: u64 = 600;
+
+/// Ticks without another failure after which a failed repair is forgotten.
+pub const REPAIR_FAILURE_EXPIRY_TICKS: u64 = 3 * REPAIR_RETRY_TICKS;
+
+/// How much a replica verifies for one request of another, which sends about one a second. It always finishes a file.
+pub const VERIFICATION_STEP_BYTES: usize = 64 * 1024 * 1024;
+
 /// Indexes that a control log skips when it goes on without entries that it lost: they may have been used.
 pub const CONTROL_ENTRIES_LEFT_OUT: u64 = 1_000_000;
 

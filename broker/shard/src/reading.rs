@@ -1,10 +1,11 @@
 //! Work on a log's files outside the shard's thread.
 
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{CleanError, Entry, ProducerFrame, Reader, Rebuild, Stretch, Uncached};
+use caudal_broker_log::{CleanError, Entry, ProducerFrame, Progress, Reader, Rebuild, Stretch, Uncached};
 use caudal_broker_node::{Input, LogEvent};
 
 use caudal_proto::peer;
@@ -106,23 +107,30 @@ impl LogRead {
                 ShardInput::Clean(partition, CleanStep::Stored { number, result })
             }
             Work::Repair { number, stretch, producers } => {
-                let progress = attempt(|| reader.repair(stretch, producers.as_deref()));
-                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+                repair_work(partition, number, || reader.repair(stretch, producers.as_deref()))
             }
             Work::GoOn { number, rebuild, prev, entries } => {
-                let progress = attempt(|| rebuild.go_on(prev, &entries));
-                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+                repair_work(partition, number, || rebuild.go_on(prev, &entries))
             }
             Work::FinishPartly { number, rebuild } => {
-                let progress = attempt(|| rebuild.finish_partly());
-                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+                repair_work(partition, number, || rebuild.finish_partly())
             }
             Work::GoOnWithout { number, rebuild, lost } => {
-                let progress = attempt(|| rebuild.go_on_without(lost));
-                ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
+                repair_work(partition, number, || rebuild.go_on_without(lost))
             }
         }
     }
+}
+
+/// Runs a step of a repair. Its error is kept for the health report.
+fn repair_work(
+    partition: PartitionId,
+    number: u64,
+    work: impl FnOnce() -> io::Result<Progress>,
+) -> ShardInput {
+    let result = attempt(|| Ok::<_, ()>(work()));
+    let progress = result.unwrap_or_else(|| Err(io::Error::other("an internal error occurred")));
+    ShardInput::Repair(RepairStep::Worked { partition, number, progress: progress.map(Box::new) })
 }
 
 fn catch_up_bytes(move_rate: Option<u64>, can_wait: bool) -> usize {

@@ -7,14 +7,17 @@
 //!
 //! Readers wait meanwhile. They get an error only for records that every replica has confirmed to be lost.
 
+mod failures;
 mod fetching;
 mod later_start;
 mod lending;
 mod quarantine;
 mod reporting;
 mod verdict;
+mod verification;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
@@ -34,12 +37,7 @@ pub enum RepairStep {
     /// A read found damage.
     Found { partition: PartitionId },
     /// Work on another thread is done.
-    Worked {
-        partition: PartitionId,
-        number: u64,
-        /// The result; `None` if the files cannot be read or written.
-        progress: Option<Box<Progress>>,
-    },
+    Worked { partition: PartitionId, number: u64, progress: io::Result<Box<Progress>> },
     /// The response to another replica has been read; `None` if that failed.
     Lent { partition: PartitionId, to: ReplicaId, wanted: peer::Entries, message: Option<Box<peer::Message>> },
 }
@@ -55,6 +53,8 @@ pub(super) struct Repairs {
     reopening: BTreeMap<PartitionId, quarantine::Reopening>,
     /// Quarantined logs whose replacement has been requested.
     irreparable: BTreeSet<PartitionId>,
+    /// Logs whose last repair has failed on this disk.
+    failures: BTreeMap<PartitionId, failures::Failure>,
     /// The replicas for which a response is being read.
     lending: BTreeSet<(PartitionId, ReplicaId)>,
     /// The last reported description of each log's damage.
@@ -100,6 +100,7 @@ impl Repairs {
     pub(super) fn remove(&mut self, partition: &PartitionId) {
         self.cancel(partition);
         self.reopening.remove(partition);
+        self.failures.remove(partition);
     }
 
     /// Whether the log's replica has stopped, so that its remaining entries must not be written.
@@ -110,6 +111,11 @@ impl Repairs {
     fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
+    }
+
+    /// Identifies a request to other replicas. A response to an earlier process must not match.
+    fn next_request(&mut self, now: Now) -> u64 {
+        (now.wall_ms.cast_unsigned() << 20 ^ self.next_number()).max(1)
     }
 
     /// The repair with this number, unless another one has begun since.
@@ -129,11 +135,15 @@ impl Shard {
                 all.insert(*partition);
             }
         }
+        self.expire_failures();
         for partition in all {
             match self.repairs.running.get(&partition) {
                 Some((_, Waits::Entries(fetch))) if fetch.due <= self.ticks => self.ask_next(now, partition),
                 Some(_) => {}
-                None => self.begin_repair(partition),
+                None => self.begin_repair(now, partition),
+            }
+            if !self.repairs.running.contains_key(&partition) && !self.repairs.is_reopening(&partition) {
+                self.look_at_failure(now, partition);
             }
             if self.is_deadlocked(partition) {
                 mark!("quarantine: damage keeps a new leader from committing");
@@ -156,7 +166,7 @@ impl Shard {
     pub(super) fn repair_step(&mut self, now: Now, step: RepairStep) {
         match step {
             RepairStep::Found { partition } => {
-                self.begin_repair(partition);
+                self.begin_repair(now, partition);
                 self.look_at_cleaning(now, partition);
             }
             RepairStep::Worked { partition, number, progress } => {
@@ -173,14 +183,18 @@ impl Shard {
 
     pub(super) fn repair_message(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
         match message.wanted {
-            Some(wanted) => self.lend(now, partition, ReplicaId(message.from), wanted),
+            Some(wanted) => self.lend(now, partition, &message, wanted),
             None if self.repairs.is_reopening(&partition) => {}
-            None => self.fetched(now, partition, message),
+            None => {
+                if !self.note_peer_state(partition, &message) {
+                    self.fetched(now, partition, message);
+                }
+            }
         }
     }
 
     /// Begins with the first damaged stretch of a log, unless a repair is under way there.
-    fn begin_repair(&mut self, partition: PartitionId) {
+    fn begin_repair(&mut self, now: Now, partition: PartitionId) {
         if self.repairs.running.contains_key(&partition) || self.repairs.is_reopening(&partition) {
             return;
         }
@@ -196,12 +210,18 @@ impl Shard {
             self.touched.insert(partition);
         }
         let Some(stretch) = found else { return };
+        let first_damaged = open.log.damaged_indexes().first().copied().unwrap_or_default();
         // The new file has the same name as that of an earlier attempt.
         if self.repairs.cancelled.contains(&partition) || self.has_job_of(Owner::Unfinished(partition)) {
             return;
         }
         let number = self.repairs.next_number();
-        self.start_attempt(partition, Repair { number, stretch, attempt: 0, source: None, start: None });
+        let repair = Repair { number, stretch, attempt: 0, source: None, start: None };
+        // A replica that has not applied the trim yet would send entries for which this disk has no space.
+        match self.latest_start(partition).filter(|start| start.index >= first_damaged.0) {
+            Some(start) => self.adopt_start(now, partition, repair, None, start),
+            None => self.start_attempt(partition, repair),
+        }
         self.tell_damage(partition);
     }
 
@@ -220,31 +240,32 @@ impl Shard {
         self.repairs.running.insert(partition, (repair, Waits::Work));
     }
 
-    fn worked(&mut self, now: Now, partition: PartitionId, repair: Repair, progress: Option<Progress>) {
+    fn worked(&mut self, now: Now, partition: PartitionId, repair: Repair, progress: io::Result<Progress>) {
         let stretch = repair.stretch;
         let Some(open) = self.logs.get(&partition) else { return };
         let segment = stretch.sequence();
         let place = format!("{}:{}", open.topic, partition.partition);
         match progress {
-            Some(Progress::Lacks(rebuild, run)) => {
+            Ok(Progress::Lacks(rebuild, run)) => {
                 self.begin_fetching(now, partition, repair, Some(rebuild), run)
             }
-            Some(Progress::Built(built)) => match &repair.start {
+            Ok(Progress::Built(built)) => match &repair.start {
                 Some(start) => {
                     self.job(Owner::Install(partition, repair.number), open.producers_job(partition, start));
                     self.repairs.running.insert(partition, (repair, Waits::Producers(built)));
                 }
                 None => self.install(partition, repair, built),
             },
-            Some(Progress::Whole) => {
+            Ok(Progress::Whole) => {
                 open.log.is_whole(&stretch);
-                self.mended(partition);
+                self.repairs.failures.remove(&partition);
+                self.mended(now, partition);
             }
-            Some(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
+            Ok(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
                 mark!("repair: the checksum chain rejects another replica's entries");
                 self.start_attempt(partition, Repair { attempt: repair.attempt + 1, source: None, ..repair });
             }
-            Some(Progress::Differs(rebuild)) => {
+            Ok(Progress::Differs(rebuild)) => {
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
                 self.remove_unfinished(partition, Some(&rebuild));
                 self.begin_fetching(
@@ -255,7 +276,7 @@ impl Shard {
                     (stretch.last_index(), stretch.last_index()),
                 );
             }
-            Some(Progress::Unread(rebuild)) => {
+            Ok(Progress::Unread(rebuild)) => {
                 tracing::error!(partition = %place, segment, "cannot rebuild a segment whose damaged records no other replica has: part of it is unreadable, \
                      or a file with another name has its header; fix the disk or move that file away, then \
                      restart the broker");
@@ -263,14 +284,11 @@ impl Shard {
                     open.log.put_off(&stretch, self.ticks + REPAIR_AGAIN_TICKS);
                     self.tell_unavailable(partition, &stretch);
                 } else {
-                    self.give_up(partition, &stretch);
+                    self.give_up(now, partition, &stretch);
                 }
                 self.remove_unfinished(partition, Some(&rebuild));
             }
-            None => {
-                tracing::warn!(%partition, segment, "cannot read or write a damaged segment; the repair will be retried");
-                open.log.put_off(&stretch, self.ticks + REPAIR_RETRY_TICKS);
-            }
+            Err(error) => self.repair_failed(now, partition, &stretch, error),
         }
     }
 
@@ -302,6 +320,9 @@ impl Shard {
     pub(super) fn repair_job_done(&mut self, now: Now, partition: PartitionId, number: u64, done: &JobDone) {
         let Some((repair, waits)) = self.repairs.take(partition, number) else { return };
         let Some(open) = self.logs.get_mut(&partition) else { return };
+        if matches!((done, &waits), (JobDone::Done, Waits::Place(_))) {
+            self.repairs.failures.remove(&partition);
+        }
         match (done, waits) {
             (JobDone::Done, Waits::Producers(built)) => self.install(partition, repair, built),
             (JobDone::Done, Waits::Place(built)) if open.log.reopens_after_repair() => {
@@ -315,9 +336,9 @@ impl Shard {
             (JobDone::Done, Waits::Place(built)) => {
                 open.log.installed(&repair.stretch, &built);
                 self.tell_installed(partition, &repair.stretch, &built);
-                self.mended(partition);
+                self.mended(now, partition);
             }
-            _ => open.log.put_off(&repair.stretch, self.ticks + REPAIR_RETRY_TICKS),
+            _ => self.repair_failed(now, partition, &repair.stretch, io::ErrorKind::StorageFull.into()),
         }
     }
 
@@ -344,18 +365,18 @@ impl Shard {
     }
 
     /// The damaged records of a sole voter are lost, unless their file is restored.
-    fn give_up(&mut self, partition: PartitionId, stretch: &Stretch) {
+    fn give_up(&mut self, now: Now, partition: PartitionId, stretch: &Stretch) {
         let Some(open) = self.logs.get(&partition) else { return };
         let lost = open.log.give_up(stretch, self.ticks + REPAIR_AGAIN_TICKS);
         self.tell_lost(partition, &lost);
-        self.mended(partition);
+        self.mended(now, partition);
     }
 
     /// Makes requests that wait for damaged records try again.
-    fn mended(&mut self, partition: PartitionId) {
+    fn mended(&mut self, now: Now, partition: PartitionId) {
         self.effects.push_back(ShardEffect::Mended { partition });
         // Begins with the next stretch, if there is one.
-        self.begin_repair(partition);
+        self.begin_repair(now, partition);
         self.tell_damage(partition);
     }
 

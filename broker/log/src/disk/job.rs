@@ -1,6 +1,7 @@
 //! Jobs: work on files that the open logs do not write to.
 
 use caudal_broker_base::ids::Index;
+use caudal_broker_base::mark;
 
 use super::creation::{NewLog, create};
 use super::preparation::{NextSegment, prepare};
@@ -8,6 +9,7 @@ use super::removed::Removed;
 use super::reserve::Reserve;
 use super::*;
 use crate::limits::LOGS_MADE_AT_ONCE;
+use crate::round::FIRST_GENERATION;
 use crate::segment::SegmentHeader;
 use crate::snapshot::{self, Snapshot};
 use crate::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
@@ -29,7 +31,13 @@ pub(super) fn run_all(
         {
             logs.push(NewLog { partition, start, producers });
         }
-        done.append(&mut create_files(&**fs, root, removed, logs.len(), || create(fs, root, &logs))?);
+        let results = create_files(&**fs, root, removed, logs.len(), || create(fs, root, &logs))?;
+        for (log, result) in logs.into_iter().zip(results) {
+            done.push(match result {
+                JobDone::NoSpace => create_in_reserve(fs, root, (reserve, removed), log)?,
+                JobDone::Done => JobDone::Done,
+            });
+        }
 
         let mut segments = Vec::new();
         while let Some(Job::Prepare { partition, generation, sequence, bytes }) =
@@ -44,6 +52,29 @@ pub(super) fn run_all(
         }
     }
     Ok(done)
+}
+
+/// Tries again to create a later generation of a log, with the reserved space. Only then can the old generation be removed,
+/// which renews the reserve. A state machine needs a snapshot too, which may not fit.
+fn create_in_reserve(
+    fs: &Arc<dyn Fs>,
+    root: &Path,
+    (reserve, removed): (&mut Reserve, &mut Removed),
+    log: NewLog,
+) -> Result<JobDone, Fatal> {
+    let failed = |error| Fatal::file("allocation", &paths::reserve_path(root), error);
+    let frees_space = log.start.generation > FIRST_GENERATION && !log.partition.topic.holds_state();
+    if !frees_space || !reserve.release(&**fs).map_err(failed)? {
+        return Ok(JobDone::NoSpace);
+    }
+
+    mark!("full disk: a log starts again in the reserved space");
+    let results = create_files(&**fs, root, removed, 1, || create(fs, root, &[log]))?;
+    if matches!(results[..], [JobDone::Done]) {
+        return Ok(JobDone::Done);
+    }
+    reserve.take(&**fs).map_err(failed)?;
+    Ok(JobDone::NoSpace)
 }
 
 /// Runs `count` jobs that create files, perhaps where others were removed.

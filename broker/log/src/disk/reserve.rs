@@ -57,6 +57,14 @@ impl Reserve {
         self.path.parent().map_or(Ok(()), |folder| fs.sync_dir(folder))
     }
 
+    /// Frees the space for a log whose creation frees more. Returns whether it was taken.
+    pub(super) fn release(&mut self, fs: &dyn Fs) -> io::Result<bool> {
+        if !std::mem::take(&mut self.taken) {
+            return Ok(false);
+        }
+        present(fs.remove_file(&self.path)).map(|()| true)
+    }
+
     /// Writes a whole file, durably. If the disk has no other space, it is written into the reserve, which is used up then.
     pub(super) fn write(&mut self, fs: &dyn Fs, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let full = match footer::write_whole(fs, path, bytes) {

@@ -78,6 +78,18 @@ impl Log {
         files
     }
 
+    /// The files of the sealed segments that have only entries before another replica's start, and only records that were trimmed.
+    pub fn trimmed_files(&self, start: &LogStart) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for sealed in &self.shared.segments().sealed {
+            if sealed.tip.index < start.first_index && sealed.tip.next_offset <= start.log_start {
+                files.push(paths::segment_path(&self.dir, sealed.header.sequence));
+                files.push(paths::index_path(&self.dir, sealed.header.sequence));
+            }
+        }
+        files
+    }
+
     /// Writes the index file of an installed segment, so that the shard does not have to scan it when it opens the log again.
     pub fn index_installed(&self, stretch: &Stretch, built: &Built) {
         if built.has_all_producers {

@@ -58,6 +58,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         lent: Vec::new(),
         lacks: 0,
         repair: None,
+        verification: None,
         // The node knows.
         voters_index: 0,
         // The store adds it.

@@ -59,8 +59,7 @@ impl Shard {
         rebuild: Option<Box<Rebuild>>,
         run: (Index, Index),
     ) -> Fetch {
-        // A response to an earlier process must not match.
-        let request = (now.wall_ms.cast_unsigned() << 20 ^ self.repairs.next_number()).max(1);
+        let request = self.repairs.next_request(now);
         let responses = Responses::new();
         Fetch { rebuild, run, request, asked: Vec::new(), responses, began: self.ticks, due: self.ticks }
     }
@@ -172,7 +171,7 @@ impl Shard {
             return self.begin_quarantine(now, partition);
         }
         if let Some(start) = start.filter(|_| is_quarantined) {
-            return self.adopt_start(partition, repair, fetch.rebuild.as_deref(), start);
+            return self.adopt_start(now, partition, repair, fetch.rebuild.as_deref(), start);
         }
         if let Verdict::LostTo(last) = verdict
             && let Some(rebuild) = fetch.rebuild.take()
@@ -184,7 +183,7 @@ impl Shard {
         }
         if open.meta.is_alone() {
             self.remove_unfinished(partition, fetch.rebuild.as_deref());
-            return self.give_up(partition, &repair.stretch);
+            return self.give_up(now, partition, &repair.stretch);
         }
         if is_quarantined {
             self.request_replacement(now, partition, verdict == Verdict::Replace);

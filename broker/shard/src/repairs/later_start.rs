@@ -1,17 +1,18 @@
 //! Repairs a quarantined log whose damaged entries another replica has already trimmed, compacted or evicted. The log adopts that
 //! replica's start, as from a leader's snapshot, but keeps its own later entries.
 //!
-//! 1. the segment with the new first entry is rebuilt from there on, which also proves that the two logs agree;
-//! 2. jobs write the producers before that entry, and install the segment;
-//! 3. a round records the new start, and then a job removes the earlier segments.
+//! 1. segments with only trimmed records are deleted, and the log is opened again: on a full disk, the next steps need their space;
+//! 2. the segment with the new first entry is rebuilt from there on, which also proves that the two logs agree;
+//! 3. jobs write the producers before that entry, and install the segment;
+//! 4. a round records the new start, and then a job removes the remaining earlier segments.
 //!
-//! After a crash before step 3, the log lacks entries before that segment, and is repaired in the same way again.
+//! After a crash before step 4, the log lacks entries before that segment, and is repaired in the same way again.
 
 use caudal_broker_base::ids::{Index, PartitionId, Term};
 use caudal_broker_base::mark;
 use caudal_broker_log::{EarlierProducers, Job, LogStart, MetaField, Rebuild, Stretch};
 use caudal_broker_node::consensus::voters_to_peer;
-use caudal_broker_node::{producers_of, start_of, voters_of};
+use caudal_broker_node::{Now, producers_of, start_of, voters_of};
 use caudal_proto::peer::Snapshot;
 
 use super::Repair;
@@ -48,14 +49,46 @@ impl OpenLog {
 }
 
 impl Shard {
+    /// The latest usable start that the other replicas have reported since a repair of this quarantined log has failed.
+    pub(super) fn latest_start(&self, partition: PartitionId) -> Option<Snapshot> {
+        let open = self.logs.get(&partition).filter(|open| open.log.is_quarantined())?;
+        let responses = self.repairs.failures.get(&partition)?.responses();
+        let starts = responses.values().filter_map(|response| response.start.as_ref());
+        // Records that the others have compacted or evicted may have no other intact copy.
+        let trimmed = starts.filter(|start| start.next_offset <= start.log_start && open.can_adopt(start));
+        trimmed.max_by_key(|start| start.index).cloned()
+    }
+
+    /// Deletes the segments that another replica's start makes obsolete. Returns whether there were any.
+    pub(super) fn delete_trimmed_segments(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        start: &Snapshot,
+    ) -> bool {
+        let Some(open) = self.logs.get(&partition) else { return false };
+        let files = open.log.trimmed_files(&open.merged_start(start));
+        if files.is_empty() {
+            return false;
+        }
+        mark!("repair: a quarantined log deletes what the others have trimmed");
+        self.job(Owner::Nobody, Job::Remove { partition, files, lasting: false });
+        self.begin_quarantine(now, partition);
+        true
+    }
+
     /// Replaces a repair with one that begins at another replica's start.
     pub(super) fn adopt_start(
         &mut self,
+        now: Now,
         partition: PartitionId,
         repair: Repair,
         abandoned: Option<&Rebuild>,
         mut start: Snapshot,
     ) {
+        if self.delete_trimmed_segments(now, partition, &start) {
+            return self.remove_unfinished(partition, abandoned);
+        }
         let Some(open) = self.logs.get(&partition) else { return };
         assert!(
             open.log.is_quarantined(),

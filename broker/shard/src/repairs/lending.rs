@@ -8,6 +8,7 @@ use caudal_broker_node::{LogEvent, Now, producer_to_peer};
 use caudal_proto::batch::Header;
 use caudal_proto::peer::{self, Lack};
 
+use super::verification::verify_next;
 use crate::limits::PEER_MESSAGE_BYTES_MAX;
 use crate::reading::Work;
 use crate::{OpenLog, Shard};
@@ -17,6 +18,8 @@ pub(crate) struct Lending {
     first: Index,
     response: peer::RepairResponse,
     content: Content,
+    /// Set if the next files after these are to be verified too.
+    verification: Option<peer::Verification>,
 }
 
 enum Content {
@@ -33,14 +36,22 @@ enum Content {
 }
 
 impl Shard {
-    pub(super) fn lend(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
+    pub(super) fn lend(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        request: &peer::Message,
+        wanted: peer::Entries,
+    ) {
+        let to = ReplicaId(request.from);
         // The scan of a damaged segment can take longer than the requester waits before it asks again. Its response follows.
         if self.repairs.lending.contains(&(partition, to)) {
             return;
         }
-        let Some(lending) = self.prepare_lending(partition, wanted) else {
+        let Some(mut lending) = self.prepare_lending(partition, wanted) else {
             return self.respond_unknown(now, partition, to, wanted);
         };
+        lending.verification = request.verification.as_deref().copied();
         self.repairs.lending.insert((partition, to));
         self.work_on(partition, Work::Lend { to, wanted, lending: Box::new(lending) });
     }
@@ -73,7 +84,7 @@ impl Shard {
             voters_index: open.meta.applied,
             ..peer::RepairResponse::default()
         };
-        Some(Lending { first, response, content })
+        Some(Lending { first, response, content, verification: None })
     }
 
     pub(super) fn lent(
@@ -112,7 +123,7 @@ impl Shard {
 
 impl Lending {
     pub(crate) fn run(self, partition: PartitionId, reader: &Reader) -> std::io::Result<Box<peer::Message>> {
-        let Lending { first, mut response, content } = self;
+        let Lending { first, mut response, content, verification } = self;
         let mut message = peer::Message { lacks: first.0, ..peer::Message::default() };
         match content {
             Content::None(lack) => response.set_lack(lack),
@@ -138,6 +149,10 @@ impl Lending {
                     }
                 }
             }
+        }
+        if let Some(progress) = verification.filter(|_| response.intact) {
+            message.verification = verify_next(reader, progress)?.map(Box::new);
+            response.intact = message.verification.is_some();
         }
         message.repair = Some(Box::new(response));
         Ok(Box::new(message))

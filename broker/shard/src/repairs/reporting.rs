@@ -42,6 +42,8 @@ impl Shard {
             format!(
                 "{damaged} on this disk are damaged: the replica is being replaced with a copy of the intact ones"
             )
+        } else if let Some(failure) = self.repairs.failures.get(&partition) {
+            format!("{damaged} on this disk are damaged, and {}", failure.describe())
         } else if log.is_quarantined() && log.unavailable().is_empty() {
             format!(
                 "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"

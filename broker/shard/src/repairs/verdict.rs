@@ -26,16 +26,14 @@ pub(super) fn verdict(
     responses: &Responses,
     (first, mut last): (Index, Index),
 ) -> Verdict {
-    let newest =
-        responses.values().filter(|it| it.voters_index > meta.applied).max_by_key(|it| it.voters_index);
-    let voters =
-        newest.and_then(|it| it.voters.clone()).map(voters_from_peer).or_else(|| meta.voters.clone());
-    let voters = voters.unwrap_or_default();
-    if is_majority(&voters, responses, |response| response.intact) {
+    let newest = with_newer_voters(meta, responses);
+    let voters = newest_voters(meta, responses);
+    if is_intact_majority(meta, responses, |_| true) {
         return Verdict::Replace;
     }
     // Entries that a majority never had are not committed. This replica is replaced once those replicas are intact.
-    let never_had = |response: &RepairResponse| response.lack() == Lack::NotReached && response.certain_end;
+    let never_had =
+        |_, response: &RepairResponse| response.lack() == Lack::NotReached && response.certain_end;
     if !peers.is_complete() || meta.is_alone() || is_majority(&voters, responses, never_had) {
         return Verdict::Wait;
     }
@@ -57,10 +55,36 @@ pub(super) fn verdict(
     Verdict::LostTo(last)
 }
 
+/// Whether the other replicas that are intact and that count are a majority of the voters.
+pub(super) fn is_intact_majority(
+    meta: &PartitionMeta,
+    responses: &Responses,
+    counts: impl Fn(ReplicaId) -> bool,
+) -> bool {
+    is_majority(&newest_voters(meta, responses), responses, |replica, response| {
+        response.intact && counts(replica)
+    })
+}
+
+/// The response with the latest change of the voters, if this replica has not applied it.
+fn with_newer_voters<'a>(meta: &PartitionMeta, responses: &'a Responses) -> Option<&'a RepairResponse> {
+    responses.values().filter(|it| it.voters_index > meta.applied).max_by_key(|it| it.voters_index)
+}
+
+fn newest_voters(meta: &PartitionMeta, responses: &Responses) -> Voters {
+    let newer = with_newer_voters(meta, responses).and_then(|it| it.voters.clone());
+    newer.map(voters_from_peer).or_else(|| meta.voters.clone()).unwrap_or_default()
+}
+
 /// A joint configuration needs a majority of both halves.
-fn is_majority(voters: &Voters, responses: &Responses, counts: impl Fn(&RepairResponse) -> bool) -> bool {
+fn is_majority(
+    voters: &Voters,
+    responses: &Responses,
+    counts: impl Fn(ReplicaId, &RepairResponse) -> bool,
+) -> bool {
     let has_majority = |half: &[u64]| {
-        let counted = half.iter().filter(|id| responses.get(&ReplicaId(**id)).is_some_and(&counts));
+        let replicas = half.iter().map(|id| ReplicaId(*id));
+        let counted = replicas.filter(|id| responses.get(id).is_some_and(|response| counts(*id, response)));
         2 * counted.count() > half.len()
     };
     has_majority(&voters.voters)
