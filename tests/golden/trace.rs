@@ -192,6 +192,9 @@ fn letter(names: &Names, message: &ShardMessage) -> String {
                 .collect();
             format!("without a leader: {}", shown.join(", "))
         }
+        ShardMessage::FinalRepair { partition, .. } => {
+            format!("final repair of {}", names.partition(*partition))
+        }
         ShardMessage::CaughtUp(_) => "the catalog has caught up".to_owned(),
         ShardMessage::ConfirmCatalog(_) => "confirm the catalog".to_owned(),
         ShardMessage::CatalogConfirmed => "the catalog is confirmed".to_owned(),

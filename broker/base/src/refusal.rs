@@ -109,6 +109,17 @@ pub enum Refusal {
         /// The broker.
         node: NodeId,
     },
+    /// The replica that a recovery keeps is fetching records from the other ones.
+    #[error(
+        "node {node} is still fetching the records of {partition} that only other replicas have: repeat the command to wait for it"
+    )]
+    RecoveryWaits { partition: String, node: NodeId },
+    /// That replica cannot fetch them, so a recovery would lose more than its plan has said.
+    #[error(
+        "{partition} was not recovered, because node {node} cannot fetch the records that only other replicas have: its log names \
+         the cause; fix that and retry in a minute, or repeat the command now to give up those records too"
+    )]
+    RecoveryIncomplete { partition: String, node: NodeId },
     /// The name is taken.
     #[error("topic {name:?} already exists")]
     TopicExists {

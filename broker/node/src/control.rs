@@ -57,6 +57,8 @@ pub(super) struct Control {
     reshaped: bool,
     /// What brokers report about partitions.
     pub(super) heard: PartitionReports,
+    /// Replicas whose failed final repair has been reported to an operator.
+    pub(super) reported_failures: std::collections::BTreeSet<ReplicaId>,
     /// Set while this broker is the controller.
     pub(super) reconciler: Option<Box<Reconciler>>,
 }
@@ -250,7 +252,7 @@ impl Node {
         }
     }
 
-    fn tell_shard(&mut self, partition: PartitionId, message: ShardMessage) {
+    pub(super) fn tell_shard(&mut self, partition: PartitionId, message: ShardMessage) {
         let shard = shard_of(partition, self.options.shards);
         self.shard.tell(Effect::ToShard { shard, message });
     }

@@ -260,6 +260,8 @@ pub enum LogEvent {
     Reopen,
     /// Whether a quarantined log cannot be repaired, while the other replicas can do without it.
     Irreparable(bool),
+    /// Whether a recovery that keeps this log must wait for it.
+    FinalRepair(caudal_broker_state::FinalRepair),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
     Compare,
 }
@@ -386,6 +388,8 @@ pub enum Output {
     },
     /// Another replica's request for damaged entries, or its response to one.
     RepairMessage(PartitionId, Box<peer::Message>),
+    /// A recovery will keep this log: fetch its damaged entries from these replicas, and give up the rest.
+    FinalRepair { partition: PartitionId, sources: Vec<ReplicaId> },
     /// Store that the tail of the log is no longer doubtful.
     TailConfirmed(PartitionId),
     /// Store the commit index with the next sync.

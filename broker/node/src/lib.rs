@@ -471,6 +471,11 @@ impl Node {
                     });
                 }
             }
+            ShardMessage::FinalRepair { partition, replica, sources } => {
+                self.with(partition, |partition, shard| {
+                    partition.order_final_repair(replica, sources, shard)
+                });
+            }
             ShardMessage::Reports { shard, reports } => self.own_reports(shard, reports),
         }
     }
@@ -514,6 +519,9 @@ impl Node {
         }
         if let Some(usage) = message.usage.take() {
             return self.usage_from(from, *usage);
+        }
+        if let Some(order) = message.final_repair.take() {
+            return self.final_repair_ordered(id, message.to, &order);
         }
         if !message.reports.is_empty() {
             return self.reports_from(id, from, message.reports);

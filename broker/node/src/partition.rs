@@ -54,7 +54,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, Kind, LogStart, ProducerFrame};
-use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
+use caudal_broker_state::{FinalRepair, Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
 
 use self::clean_targets::CleanTargets;
@@ -100,6 +100,8 @@ pub(super) struct Partition {
     rejected_batches: RejectedBatches,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
+    /// As the shard last said.
+    final_repair: FinalRepair,
     /// Replicas of the control partition that have sent messages but are not in the placement known here, by broker.
     strangers: BTreeMap<NodeId, ReplicaId>,
 }
@@ -173,6 +175,7 @@ impl Partition {
             first_batches: FirstBatches::default(),
             rejected_batches: RejectedBatches::default(),
             left: None,
+            final_repair: FinalRepair::Unneeded,
             strangers: BTreeMap::new(),
         }
     }

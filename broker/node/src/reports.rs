@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker_balancer::Leader;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
-use caudal_broker_state::{Catalog, Condition, Evidence, ReplicaReport};
+use caudal_broker_state::{Catalog, Condition, Evidence, FinalRepair, ReplicaReport};
 use caudal_proto::peer;
 
 use super::Node;
@@ -220,7 +220,13 @@ fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaRepor
         Condition::LostLog => peer::Condition::LostLog,
         Condition::Closed => peer::Condition::Closed,
     };
+    let final_repair = match report.final_repair {
+        FinalRepair::Unneeded => peer::FinalRepair::Unspecified,
+        FinalRepair::Pending => peer::FinalRepair::Pending,
+        FinalRepair::Failed => peer::FinalRepair::Failed,
+    };
     peer::ReplicaReport {
+        final_repair: final_repair.into(),
         topic_id: bytes::Bytes::copy_from_slice(id.topic.as_bytes()),
         partition: id.partition,
         replica: report.replica.0,
@@ -247,7 +253,13 @@ fn report_from_peer(report: peer::ReplicaReport) -> Option<(PartitionId, Replica
         peer::Condition::LostLog => Condition::LostLog,
         peer::Condition::Closed | peer::Condition::Unspecified => Condition::Closed,
     };
+    let final_repair = match report.final_repair() {
+        peer::FinalRepair::Unspecified => FinalRepair::Unneeded,
+        peer::FinalRepair::Pending => FinalRepair::Pending,
+        peer::FinalRepair::Failed => FinalRepair::Failed,
+    };
     let told = ReplicaReport {
+        final_repair,
         replica: ReplicaId(report.replica),
         condition,
         term: Term(report.term),

@@ -42,6 +42,8 @@ pub(super) enum Work {
     GoOn { number: u64, rebuild: Box<Rebuild>, prev: Option<u32>, entries: Vec<Entry> },
     /// Continues a repair without entries that no replica will ever have.
     GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
+    /// The same, for entries whose loss an operator has accepted.
+    GiveUp { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
     /// Ends a repair that has fetched only some of its entries.
     FinishPartly { number: u64, rebuild: Box<Rebuild> },
     /// Reads records of a compacted partition for a replica that lacks them.
@@ -59,6 +61,7 @@ impl LogRead {
             | Work::Repair { .. }
             | Work::GoOn { .. }
             | Work::FinishPartly { .. }
+            | Work::GiveUp { .. }
             | Work::StoreClean { .. }
             | Work::GoOnWithout { .. } => None,
         }
@@ -111,6 +114,9 @@ impl LogRead {
             }
             Work::GoOn { number, rebuild, prev, entries } => {
                 repair_work(partition, number, || rebuild.go_on(prev, &entries))
+            }
+            Work::GiveUp { number, rebuild, lost } => {
+                repair_work(partition, number, || rebuild.give_up(lost))
             }
             Work::FinishPartly { number, rebuild } => {
                 repair_work(partition, number, || rebuild.finish_partly())

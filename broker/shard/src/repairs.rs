@@ -9,6 +9,7 @@
 
 mod failures;
 mod fetching;
+mod final_repair;
 mod later_start;
 mod lending;
 mod quarantine;
@@ -55,6 +56,10 @@ pub(super) struct Repairs {
     irreparable: BTreeSet<PartitionId>,
     /// Logs whose last repair has failed on this disk.
     failures: BTreeMap<PartitionId, failures::Failure>,
+    /// Logs that a recovery will keep.
+    orders: BTreeMap<PartitionId, final_repair::Order>,
+    /// Logs whose replicas report that a recovery must wait for them, or that it need not because they have failed.
+    reported_pending: BTreeSet<PartitionId>,
     /// The replicas for which a response is being read.
     lending: BTreeSet<(PartitionId, ReplicaId)>,
     /// The last reported description of each log's damage.
@@ -101,6 +106,7 @@ impl Repairs {
         self.cancel(partition);
         self.reopening.remove(partition);
         self.failures.remove(partition);
+        self.orders.remove(partition);
     }
 
     /// Whether the log's replica has stopped, so that its remaining entries must not be written.
@@ -136,6 +142,7 @@ impl Shard {
             }
         }
         self.expire_failures();
+        self.look_at_final_repairs(now, &all);
         for partition in all {
             match self.repairs.running.get(&partition) {
                 Some((_, Waits::Entries(fetch))) if fetch.due <= self.ticks => self.ask_next(now, partition),
@@ -267,6 +274,7 @@ impl Shard {
             }
             Ok(Progress::Differs(rebuild)) => {
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
+                self.fail_final_repair(partition, "the other replicas have another history");
                 self.remove_unfinished(partition, Some(&rebuild));
                 self.begin_fetching(
                     now,

@@ -56,6 +56,16 @@ impl Condition {
     }
 }
 
+/// Before a recovery keeps a damaged log, that replica fetches what the other remaining ones have, and gives up the rest.
+/// Of two equally long logs, the recovery prefers the one with the greater value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FinalRepair {
+    Failed,
+    Pending,
+    /// The replica knows of no damage, or is of a release that cannot do this.
+    Unneeded,
+}
+
 /// A broker's report about its own replica that has no leader or does not take part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaReport {
@@ -74,6 +84,7 @@ pub struct ReplicaReport {
     pub missing_entries: u64,
     /// How many offsets of a compacted partition it has yet to fetch from another replica.
     pub missing_offsets: u64,
+    pub final_repair: FinalRepair,
     /// The voters that it knows.
     pub voters: Voters,
 }
@@ -138,6 +149,10 @@ pub struct Recovery {
     pub resume_at: Offset,
     /// The state of each replica.
     pub replicas: Vec<Survivor>,
+    /// The replicas from which the kept one must first fetch its damaged entries.
+    pub sources: Vec<ReplicaId>,
+    /// Whether it has just failed to do so. `sources` is empty then.
+    pub has_failed_to_fetch: bool,
     /// The brokers of the new replicas; the successor is on the first.
     pub to: Vec<NodeId>,
 }
@@ -162,14 +177,21 @@ impl Evidence {
     /// The replica with the most entries, by the rule that voters use to choose a leader. But one that lacks fewer compacted
     /// records ranks first: these are older than any entry, and may be the only record of their keys.
     pub(super) fn best(&self) -> Option<&ReplicaReport> {
-        // A replica that never received a snapshot has no log to take over, and does not know the voters.
-        let has_log =
-            |report: &&ReplicaReport| report.condition.is_readable() && report.last_index > Index(0);
-        let readable = self.reports.iter().filter(has_log);
-        readable.max_by_key(|report| {
-            let is_whole = report.condition == Condition::Whole;
-            (Reverse(report.missing_offsets), report.last_term, report.last_index, is_whole, report.replica)
+        self.with_logs().max_by_key(|report| {
+            let state = (report.final_repair, report.condition == Condition::Whole);
+            (Reverse(report.missing_offsets), report.last_term, report.last_index, state, report.replica)
         })
+    }
+
+    /// The replicas that may have entries which are damaged in the best one.
+    pub(super) fn sources(&self, best: &ReplicaReport) -> Vec<ReplicaId> {
+        let others = self.with_logs().map(|report| report.replica).filter(|replica| *replica != best.replica);
+        others.filter(|_| best.final_repair == FinalRepair::Pending).collect()
+    }
+
+    /// A replica that never received a snapshot has no log to take over, and does not know the voters.
+    fn with_logs(&self) -> impl Iterator<Item = &ReplicaReport> {
+        self.reports.iter().filter(|report| report.condition.is_readable() && report.last_index > Index(0))
     }
 
     /// Whether the whole replicas are a majority of `voters`.

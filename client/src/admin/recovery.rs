@@ -68,8 +68,11 @@ impl Admin {
     /// Lets a partition that has no intact majority of replicas continue from the best one that is left. What other replicas
     /// had beyond that is lost permanently. With `validate_only`, only returns what would happen.
     ///
+    /// A damaged replica first fetches what the other running ones have. If that outlasts the request timeout, call again.
+    ///
     /// # Errors
-    /// `NotFound`; `Invalid` if a majority is intact; `UnknownOutcome` if the broker was lost during the call.
+    /// `NotFound`; `Invalid` if a majority is intact; `Busy` while the replica is fetching; the reason `PartitionClosed`, once, if
+    /// it cannot: the next call gives up those records too; `UnknownOutcome` if the broker was lost during the call.
     pub async fn recover_partition(
         &self,
         topic: &str,

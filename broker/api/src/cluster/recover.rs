@@ -62,7 +62,7 @@ fn check_leaderless(context: &RequestContext, topic: &str, partition: i32) -> Re
     Ok(())
 }
 
-/// Which of the remaining records are damaged, as the broker that has them reports.
+/// Which of the remaining records are damaged, as the broker that has them reports, and cannot be fetched from another replica.
 async fn damaged(
     context: &RequestContext,
     topic: String,
@@ -74,9 +74,38 @@ async fn damaged(
     }
     let found = describe_on(context, recovery.node, &topic, partition).await?;
     let (from, to) = (recovery.log_start.0, recovery.lost_from.0);
-    let within =
-        found.damaged.into_iter().filter(|range| range.last_offset >= from && range.first_offset < to);
-    Some(v1::DamagedOffsets { ranges: within.collect() })
+    let mut ranges = found.damaged;
+    ranges.retain(|range| range.last_offset >= from && range.first_offset < to);
+
+    for source in recovery.replicas.iter().filter(|survivor| recovery.sources.contains(&survivor.replica)) {
+        let Some(described) = describe_on(context, source.node, &topic, partition).await else { continue };
+        let end = source.next_offset.unwrap_or_default().0;
+        let mut lacking = described.damaged;
+        lacking.push(v1::OffsetRange { first_offset: end, last_offset: i64::MAX });
+        ranges = intersection(&ranges, &lacking);
+    }
+    Some(v1::DamagedOffsets { ranges })
+}
+
+/// The offsets that are in both lists. Each is in ascending order.
+fn intersection(left: &[v1::OffsetRange], right: &[v1::OffsetRange]) -> Vec<v1::OffsetRange> {
+    let mut both: Vec<v1::OffsetRange> = Vec::new();
+    for one in left {
+        for other in right {
+            let first_offset = one.first_offset.max(other.first_offset);
+            let last_offset = one.last_offset.min(other.last_offset);
+            if first_offset > last_offset {
+                continue;
+            }
+            match both.last_mut() {
+                Some(previous) if first_offset <= previous.last_offset + 1 => {
+                    previous.last_offset = previous.last_offset.max(last_offset);
+                }
+                _ => both.push(v1::OffsetRange { first_offset, last_offset }),
+            }
+        }
+    }
+    both
 }
 
 /// Asks the partition's leader whether later objects stop its uploads.

@@ -48,6 +48,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::Unheard { .. } | Refusal::CutOff | Refusal::StaleMetadata | Refusal::LevelRises => {
             (Reason::LeaderNotReady, Again)
         }
+        Refusal::RecoveryWaits { .. } => (Reason::LeaderNotReady, Again),
+        Refusal::RecoveryIncomplete { .. } => (Reason::PartitionClosed, Operator),
         Refusal::OldBroker { .. } => (Reason::OldBroker, Wrong),
         Refusal::WrongCluster => (Reason::WrongCluster, Elsewhere),
         Refusal::CannotRemove { .. } => (Reason::CannotRemoveNode, Wrong),
@@ -259,6 +261,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::Registry(refusal) => values([("error_code", &refusal.code())]),
         Refusal::Access(refusal) => about_access(refusal),
         Refusal::PartitionClosed { why } | Refusal::RemoteUnavailable { why } => values([("why", why)]),
+        Refusal::RecoveryIncomplete { .. } => values([("why", refusal)]),
         Refusal::Batch(_)
         | Refusal::TransactionsUnsupported
         | Refusal::LeaderNotReady
@@ -270,6 +273,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         | Refusal::NoController
         | Refusal::ControllerLost
         | Refusal::Unheard { .. }
+        | Refusal::RecoveryWaits { .. }
         | Refusal::UnknownOutcome
         | Refusal::ShuttingDown
         | Refusal::TimedOut

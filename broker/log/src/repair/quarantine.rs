@@ -15,6 +15,16 @@ impl Log {
         self.is_quarantined = self.is_damaged() && !self.lost_end;
     }
 
+    /// Quarantines a log that a recovery will keep, even if it has no damage or has lost its end.
+    pub fn quarantine_for_recovery(&mut self) {
+        self.is_quarantined = true;
+    }
+
+    /// Whether the log ends below its durable mark.
+    pub fn has_lost_end(&self) -> bool {
+        self.lost_end
+    }
+
     /// Adds damage that was known before the log was opened again. An opening does not read all entries.
     pub fn note_damaged(&self, damaged: &[Index]) {
         let mut known = self.shared.damaged_entries();

@@ -139,12 +139,20 @@ impl Rebuild {
     ///
     /// # Errors
     /// Like [`Rebuild::go_on`].
-    pub fn go_on_without(mut self: Box<Self>, lost: Vec<(Index, Term)>) -> io::Result<Progress> {
+    pub fn go_on_without(self: Box<Self>, lost: Vec<(Index, Term)>) -> io::Result<Progress> {
         let Shared { fs, dir, .. } = &*self.shared;
         let misplaced = is_misplaced(&**fs, dir, &self.stretch.header).map_err(|error| self.fail(error))?;
         if misplaced || self.sources.are_unreadable() {
             return Ok(Progress::Unread(self));
         }
+        self.give_up(lost)
+    }
+
+    /// Like [`Rebuild::go_on_without`], even if a later start might find the entries: an operator has accepted their loss.
+    ///
+    /// # Errors
+    /// Like [`Rebuild::go_on`].
+    pub fn give_up(mut self: Box<Self>, lost: Vec<(Index, Term)>) -> io::Result<Progress> {
         // The intact entries before them may not have been copied yet.
         let lacking = self.build(None, &[]).map_err(|error| self.fail(error))?;
         if lacking.map(|(first, _)| first) == lost.first().map(|(first, _)| *first) {

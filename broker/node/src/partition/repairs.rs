@@ -104,6 +104,18 @@ impl Partition {
         }
     }
 
+    /// Handles the controller's order to prepare for a recovery. It is outdated if the replica has a leader again.
+    pub(crate) fn order_final_repair(
+        &self,
+        replica: ReplicaId,
+        sources: Vec<ReplicaId>,
+        shard: &mut ShardState,
+    ) {
+        if replica == self.placement.here && self.report(&shard.down).is_some() {
+            shard.outputs.push_back(Output::FinalRepair { partition: self.id, sources });
+        }
+    }
+
     /// A quarantined replica ignores Raft, except that it reports the end of its log. A replica with a doubtful tail needs that.
     pub(super) fn receive_in_quarantine(&self, message: &peer::Message, shard: &mut ShardState) {
         if let ReplicaState::Quarantined(report) = &self.state

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_state::{Condition, ReplicaReport};
+use caudal_broker_state::{Condition, FinalRepair, ReplicaReport};
 use caudal_proto::peer;
 
 use super::cleaning::missing_offsets;
@@ -110,6 +110,11 @@ impl Partition {
 
     /// The report for a replica that has no leader or does not take part; `None` for others.
     pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
+        let report = self.report_of_log(down)?;
+        Some(ReplicaReport { final_repair: self.final_repair, ..report })
+    }
+
+    fn report_of_log(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         match &self.state {
             ReplicaState::Opening => None,
             ReplicaState::Quarantined(report) => Some(ReplicaReport::clone(report)),
@@ -141,6 +146,7 @@ impl Partition {
                     missing_offsets: missing_offsets(
                         live.clean_targets.as_ref().map(|targets| targets.own()),
                     ),
+                    final_repair: FinalRepair::Unneeded,
                     voters: replica.voters().clone(),
                 })
             }
@@ -256,6 +262,7 @@ pub(super) fn without_its_end(replica_start: &ReplicaStart) -> ReplicaReport {
         next_offset: replica_start.next_offset,
         missing_entries: replica_start.missing_entries,
         missing_offsets: missing_offsets(replica_start.clean.as_ref()),
+        final_repair: FinalRepair::Unneeded,
         voters: group.voters.clone(),
     }
 }
@@ -277,6 +284,7 @@ fn nothing_known(replica: ReplicaId, condition: Condition) -> ReplicaReport {
         next_offset: Offset(0),
         missing_entries: 0,
         missing_offsets: 0,
+        final_repair: FinalRepair::Unneeded,
         voters: Default::default(),
     }
 }

@@ -11,7 +11,8 @@ use super::verdict::{Responses, Verdict, verdict};
 use super::{Repair, Waits};
 use crate::Shard;
 use crate::limits::{
-    REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS, REPAIR_SILENCE_TICKS, SECOND_TICKS,
+    FINAL_REPAIR_SILENCE_TICKS, REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS,
+    REPAIR_SILENCE_TICKS, SECOND_TICKS,
 };
 use crate::reading::Work;
 
@@ -173,6 +174,9 @@ impl Shard {
         if let Some(start) = start.filter(|_| is_quarantined) {
             return self.adopt_start(now, partition, repair, fetch.rebuild.as_deref(), start);
         }
+        if is_quarantined && verdict != Verdict::Replace && self.repairs.final_sources(&partition).is_some() {
+            return self.end_final_pass(partition, repair, fetch);
+        }
         if let Verdict::LostTo(last) = verdict
             && let Some(rebuild) = fetch.rebuild.take()
         {
@@ -197,6 +201,27 @@ impl Shard {
             self.tell_unavailable(partition, &repair.stretch);
         }
         self.wait_for_peers(now, partition, (repair, fetch), peers);
+    }
+
+    /// Gives up the entries that every source of a final repair lacks.
+    fn end_final_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
+        let sources = self.repairs.final_sources(&partition).unwrap_or_default();
+        if let Some(silent) = sources.iter().copied().find(|source| !fetch.responses.contains_key(source)) {
+            if self.ticks > fetch.began + FINAL_REPAIR_SILENCE_TICKS {
+                self.fail_final_repair(
+                    partition,
+                    &format!("replica {silent} does not respond, or cannot read its log"),
+                );
+            }
+            return self.repeat_pass(partition, repair, fetch);
+        }
+
+        let Some((open, rebuild)) = self.logs.get(&partition).zip(fetch.rebuild.take()) else { return };
+        mark!("recovery: a final repair gives up entries that a stopped broker may have");
+        let (first, last) = fetch.run;
+        let lost = open.log.with_terms((first, fetch.lacked_to().clamp(first, last)));
+        self.work_on(partition, Work::GiveUp { number: repair.number, rebuild, lost });
+        self.repairs.running.insert(partition, (repair, Waits::Work));
     }
 
     /// Asks the silent replicas again within a second.

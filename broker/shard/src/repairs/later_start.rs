@@ -31,7 +31,9 @@ impl OpenLog {
         let change = Index(start.voters_index);
         let has_change = change <= self.log.written() && self.log.term_of(change) == Term(start.state_term);
         let fits = change.0 <= self.meta.applied.max(start.index) || has_change || self.ends_before(start);
-        fits && producers_of(start).is_some()
+        // A log that starts again would hide that the replica has lost entries.
+        let hides_lost_end = self.log.has_lost_end() && self.ends_before(start);
+        fits && !hides_lost_end && producers_of(start).is_some()
     }
 
     /// Another replica's start, without undoing a trim or an upload that only this one has applied.

@@ -74,11 +74,12 @@ impl Shard {
             let stretch = open.log.stretch_with(first).filter(|_| first <= last)?;
             Content::Entries { stretch, last }
         };
-        let certain_end = !open.meta.doubtful_tail && (probe.is_some() || open.log.is_quarantined());
+        let is_complete = probe.is_some() || open.log.is_quarantined() && !open.log.has_lost_end();
+        let certain_end = is_complete && !open.meta.doubtful_tail;
         let is_damaged = open.log.is_damaged() || open.log.has_damaged_clean_files();
         let response = peer::RepairResponse {
             request: wanted.request,
-            intact: certain_end && !is_damaged,
+            intact: certain_end && !is_damaged && probe.is_some(),
             certain_end,
             voters: open.meta.voters.as_ref().map(voters_to_peer),
             voters_index: open.meta.applied,

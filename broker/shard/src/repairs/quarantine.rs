@@ -28,10 +28,13 @@ impl Shard {
         let is_mark_exact = known.is_some() || recovered.is_mark_exact;
         let known = known.unwrap_or_default();
         recovered.log.note_damaged(&known.damaged);
-        if known.leaves_raft || recovered.needs_quarantine(meta) {
+        if self.repairs.final_sources(&partition).is_some() {
+            // It stays out of Raft after its repair too. Otherwise the others might elect a leader just before the recovery.
+            recovered.log.quarantine_for_recovery();
+        } else if known.leaves_raft || recovered.needs_quarantine(meta) {
             recovered.log.quarantine();
         }
-        if !recovered.log.is_quarantined() {
+        if !recovered.log.is_quarantined() || !recovered.log.is_damaged() {
             return;
         }
         mark!("quarantine: a log is opened with damage");
@@ -57,6 +60,11 @@ impl Shard {
             partition,
             Reopening { damaged: open.log.damaged_indexes(), leaves_raft: true },
         );
+    }
+
+    /// Lets a replica return that was quarantined although it has no damage.
+    pub(super) fn end_quarantine(&mut self, now: Now, partition: PartitionId) {
+        self.reopen_after_round(now, partition, Reopening::default());
     }
 
     pub(super) fn reopen_after_repair(&mut self, now: Now, partition: PartitionId, repaired: &Stretch) {

@@ -12,7 +12,7 @@ use super::{Catalog, Delta};
 use crate::balancing::MoveReason;
 use crate::limits::{RECOVERY_OFFSETS_LEFT_OUT, TIERED_RECOVERY_GAP};
 use crate::recovery::{
-    Evidence, Recovery, RecoverySpec, RemoteConflict, ReplicaReport, SuccessorReplica, Survivor,
+    Evidence, FinalRepair, Recovery, RecoverySpec, RemoteConflict, ReplicaReport, SuccessorReplica, Survivor,
 };
 use crate::topic::{PartitionPlacement, Topic};
 
@@ -111,6 +111,8 @@ impl Catalog {
             known_end,
             resume_at: resume_at.max(lost_from),
             replicas,
+            sources: best.map(|best| evidence.sources(best)).unwrap_or_default(),
+            has_failed_to_fetch: best.is_some_and(|best| best.final_repair == FinalRepair::Failed),
             to,
         };
         Ok((recovery, spec))
@@ -148,6 +150,8 @@ impl Catalog {
             known_end,
             resume_at,
             replicas: Vec::new(),
+            sources: Vec::new(),
+            has_failed_to_fetch: false,
             to,
         };
         Ok((recovery, spec))

@@ -28,6 +28,7 @@ fn report(replica: u64, condition: Condition, last: (u64, u64), next_offset: i64
         next_offset: Offset(next_offset),
         missing_offsets: 0,
         missing_entries: 0,
+        final_repair: crate::FinalRepair::Unneeded,
         voters: Voters { voters: vec![5, 6, 7], ..Voters::default() },
     }
 }
