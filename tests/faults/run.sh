@@ -44,6 +44,7 @@ fault disk_full image
 fault netcuts network "${rounds:-8}"
 fault cluster_powercut image "${rounds:-5}"
 fault cluster_disks image
+fault full_repair image
 fault damage damage $((${rounds:-1} * 8))
 fault moves moves "${rounds:-1}"
 fault members members "${rounds:-3}"

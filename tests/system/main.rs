@@ -44,6 +44,7 @@ mod links;
 mod load_balancer;
 mod memory;
 mod migrate;
+mod missing_segments;
 mod outages;
 mod page_runner;
 mod producer_ids;

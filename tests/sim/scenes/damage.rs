@@ -1,7 +1,10 @@
 //! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
 mod doubt;
+mod full_disks;
 mod leaders;
+mod missing_segments;
+mod recoveries;
 mod repairs;
 mod scene;
 
@@ -147,9 +150,22 @@ impl World {
         panic!("host {at} is not elected");
     }
 
+    /// Tells the running brokers which others are down. A real broker notices that soon after its start.
+    fn detect_stopped_brokers(&mut self) {
+        for stopped in 0..self.hosts.len() {
+            if self.hosts[stopped].broker.is_some() {
+                continue;
+            }
+            for at in 0..self.hosts.len() {
+                self.tell(at, &|| ShardInput::Machine(Input::PeerDown(node(stopped))));
+            }
+        }
+    }
+
     /// Starts these hosts, which are no majority without the first. That one cannot be repaired from the others.
     fn start_without_a_copy(&mut self, partition: PartitionId, hosts: &[usize]) {
         hosts.iter().for_each(|at| self.start(*at));
+        self.detect_stopped_brokers();
         self.pulses(160);
         assert_eq!((self.probe(hosts[0], partition), self.leader(partition)), (None, None));
         let health = &self.hosts[hosts[0]].broker.as_ref().expect("a broker").damage[&partition];

@@ -25,6 +25,10 @@ pub(super) enum Part {
     Payload,
 }
 
+pub(super) fn offsets(segments: &[Vec<Receipt>]) -> Vec<i64> {
+    segments.iter().flatten().map(|receipt| receipt.base_offset.0).collect()
+}
+
 impl Scene {
     pub(super) fn new() -> Scene {
         Scene::with_world(three(false))
@@ -74,9 +78,69 @@ impl Scene {
         }
     }
 
+    /// Shuts a broker down gracefully.
+    pub(super) fn stop(&mut self, at: usize) {
+        self.world.tell(at, &|| ShardInput::Machine(Input::Stop));
+        self.world.pulses(30);
+        self.world.hosts[at].broker.as_mut().expect("a broker").close().expect("a disk that works");
+        self.world.crash_as(at, Crash::PowerDies);
+    }
+
     fn segments(&self, at: usize) -> Vec<PathBuf> {
         let home = paths::partition_home(Path::new("/data"), self.partition);
         crate::rot::segments(&*self.world.hosts[at].fs, &home).expect("a log")
+    }
+
+    /// Fills segments, and two thirds of another. Returns the receipts of each; that of sequence number 1 comes first.
+    pub(super) fn fill_segments(&mut self, count: usize) -> Vec<Vec<Receipt>> {
+        let mut writer = Writer::new(99, PARTITION, false, Acks::All);
+        let mut segments = vec![Vec::new(); count + 1];
+        while segments[count].len() < 12 {
+            let batch = writer.make(vec![0], self.world.now.wall_ms, 60_000).batch;
+            let receipt = self.world.answer_to(self.partition, &batch).expect("a receipt");
+            let reader = self.world.reader_at(self.hosts[0], self.partition).expect("a log");
+            segments[reader.newest_segment() as usize - 1].push(receipt);
+        }
+        self.world.pulses(30);
+        segments
+    }
+
+    fn segment_path(&self, at: usize, sequence: u64) -> PathBuf {
+        let segments = self.segments(at);
+        paths::segment_path(segments[0].parent().expect("a directory"), sequence)
+    }
+
+    pub(super) fn delete_segment(&self, at: usize, sequence: u64) {
+        self.world.hosts[at].fs.remove_file(&self.segment_path(at, sequence)).expect("a segment");
+    }
+
+    /// Flips a bit in the first batch of a segment that `fill_segments` has written.
+    pub(super) fn flip_bit(&self, at: usize, sequence: u64) {
+        self.world.hosts[at].fs.flip(&self.segment_path(at, sequence), 30_000, 1).expect("a segment");
+    }
+
+    /// Cuts the newest batches off a segment that `fill_segments` has written.
+    pub(super) fn shorten_segment(&self, at: usize, sequence: u64, length: u64) {
+        let file = self.world.hosts[at].fs.open(&self.segment_path(at, sequence), OpenMode::ReadWrite);
+        file.and_then(|file| file.set_len(length)).expect("a segment");
+    }
+
+    /// Leaves a broker this many bytes of free space.
+    pub(super) fn fill_disk(&self, at: usize, free: u64) {
+        let fs = &self.world.hosts[at].fs;
+        fs.set_quota(Some(fs.used() + free));
+    }
+
+    /// Whether a host runs another replica than at first.
+    pub(super) fn is_replaced(&self, at: usize) -> bool {
+        let first = self.replicas[self.hosts.iter().position(|host| *host == at).expect("a host")];
+        let records = MetaLog::peek(&*self.world.hosts[at].fs, Path::new("/data")).expect("a meta log");
+        records[&self.partition].replica_id != first.0 || records[&self.partition].removed
+    }
+
+    /// The offsets of those batches that a host can read.
+    pub(super) fn readable(&self, at: usize, receipts: &[Receipt]) -> Vec<i64> {
+        receipts.iter().filter(|receipt| self.has(at, receipt)).map(|receipt| receipt.base_offset.0).collect()
     }
 
     /// Changes more bytes of an entry than a start can correct.

@@ -1,0 +1,123 @@
+//! An operator recovers a partition whose running replicas have different damage, while its third broker is lost.
+
+use caudal_broker::refusal::Refusal;
+use caudal_broker::state::{self, Recovery};
+
+use super::scene::{Scene, offsets};
+use super::*;
+
+impl Scene {
+    fn request_recovery(&mut self, validate_only: bool) -> Result<Recovery, Refusal> {
+        let controller = self.world.leader(PartitionId::CONTROL).expect("a controller");
+        let call = Call::Recover { topic: "t".into(), partition: 0, validate_only, conflict: None };
+        let ticket = self.world.ticket(controller, Waiting::Scene);
+        self.world.answers.clear();
+        self.world.input(controller, PartitionId::CONTROL, ShardInput::Machine(Input::Call(ticket, call)));
+        self.world.pulses(3);
+        match self.world.answers.pop() {
+            Some(Reply::Control(Ok(state::Reply::Recovered(result)))) => result,
+            reply => panic!("{reply:?}"),
+        }
+    }
+
+    /// Repeats the request, as the SDK does, for at most 30 s.
+    fn recover(&mut self) -> Result<Recovery, Refusal> {
+        for _ in 0..100 {
+            match self.request_recovery(false) {
+                Err(Refusal::RecoveryWaits { .. }) => {}
+                result => return result,
+            }
+        }
+        panic!("the recovery waits for ever");
+    }
+
+    fn readable_on_leader(&mut self, receipts: &[Receipt]) -> Vec<i64> {
+        self.world.pulses(100);
+        self.readable(self.world.leader(self.partition).expect("a leader"), receipts)
+    }
+}
+
+/// Both running replicas lack the first segment. One also lacks the second, and the other one the fourth.
+fn stage(prepare: impl FnOnce(&Scene)) -> (Scene, Vec<Vec<Receipt>>) {
+    let mut scene = Scene::new();
+    let [first, second, _] = scene.hosts;
+    let segments = scene.fill_segments(4);
+    scene.hosts.into_iter().for_each(|at| scene.kill(at));
+    for (at, sequence) in [(first, 1), (first, 2), (second, 1), (second, 4)] {
+        scene.delete_segment(at, sequence);
+    }
+    prepare(&scene);
+    scene.world.start(first);
+    scene.world.start(second);
+    scene.world.detect_stopped_brokers();
+    scene.world.pulses(150);
+    assert_eq!(scene.world.leader(scene.partition), None);
+    (scene, segments)
+}
+
+#[test]
+fn a_recovery_keeps_the_records_that_only_another_running_replica_has() {
+    // The longer log is kept, and its replica runs on the controller's broker or on the other one.
+    for shorter in [None, Some(0), Some(1)] {
+        let (mut scene, segments) = stage(|scene| {
+            shorter.into_iter().for_each(|host| scene.shorten_segment(scene.hosts[host], 5, 200_000));
+        });
+        let plan = scene.request_recovery(true).expect("a plan");
+        assert_eq!(plan.sources.len(), 1);
+        scene.world.pulses(50);
+        assert_eq!(scene.request_recovery(true), Ok(plan), "a dry run changes nothing");
+
+        scene.recover().expect("a recovery");
+        assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[1..]), "{shorter:?}");
+        scene.write(1);
+    }
+}
+
+#[test]
+fn a_log_that_has_lost_its_end_is_repaired_for_a_recovery_too() {
+    let (mut scene, segments) = stage(|scene| {
+        scene.shorten_segment(scene.hosts[0], 5, 200_000);
+        scene.shorten_segment(scene.hosts[1], 5, 100_000);
+    });
+    let recovery = scene.recover().expect("a recovery");
+    let mut kept = offsets(&segments[1..]);
+    kept.retain(|offset| *offset < recovery.lost_from.0);
+    assert_eq!(kept.len(), segments[1..4].concat().len() + 3);
+    assert_eq!(scene.readable_on_leader(&segments.concat()), kept);
+}
+
+#[test]
+fn a_recovery_that_cannot_fetch_says_so_before_it_gives_up_more_than_planned() {
+    for is_disk_full in [false, true] {
+        let (mut scene, segments) = stage(|scene| scene.shorten_segment(scene.hosts[1], 5, 200_000));
+        if is_disk_full {
+            scene.fill_disk(scene.hosts[0], 200_000);
+        } else {
+            scene.world.network.drops =
+                Box::new(|letter| matches!(letter, Letter::Message(it) if it.wanted.is_some()));
+        }
+        let failed = scene.recover();
+        assert!(matches!(failed, Err(Refusal::RecoveryIncomplete { .. })), "{failed:?}");
+        assert!(!scene.is_replaced(scene.hosts[1]));
+        assert_eq!(scene.request_recovery(true).expect("a plan").sources, []);
+
+        scene.recover().expect("a recovery");
+        assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[2..]));
+    }
+}
+
+#[test]
+fn a_replica_returns_to_raft_if_no_recovery_follows_its_final_repair() {
+    let (mut scene, segments) = stage(|_| {});
+    let waiting = scene.request_recovery(false);
+    assert!(matches!(waiting, Err(Refusal::RecoveryWaits { .. })), "{waiting:?}");
+    scene.world.pulses(200);
+    assert_eq!(scene.world.leader(scene.partition), None);
+
+    scene.world.start(scene.hosts[2]);
+    scene.world.pulses(300);
+    for at in scene.hosts {
+        assert!(scene.world.probe(at, scene.partition).is_some() && !scene.is_replaced(at), "host {at}");
+        assert_eq!(scene.readable(at, &segments[1..].concat()), offsets(&segments[1..]));
+    }
+}
