@@ -164,8 +164,9 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
 /// letters, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
 /// webhooks.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
-    let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
-    tasks.spawn(async move { meter.stalls.run().await });
+    let mut tasks = JoinSet::new();
+    let slots = Arc::clone(&context.slots);
+    tasks.spawn(async move { slots.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
         tasks.spawn(webhooks::watch(context.clone()));

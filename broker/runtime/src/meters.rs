@@ -23,8 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use self::outstanding::Outstanding;
-use self::stalls::Stalls;
-use crate::limits::DIRECT_SYNCS_MAX;
+use crate::limits::{DIRECT_SYNCS_MAX, STALLED_CONNECTION_MS};
 use crate::pacing::disk_budget::DiskBudget;
 use groups::GroupsMeter;
 use histogram::Histogram;
@@ -75,8 +74,12 @@ pub struct ShardMeter {
     pub accepted: AtomicU64,
     /// Connections whose socket accepted no bytes for too long.
     pub stuck: AtomicU64,
-    /// Responses that are watched for stalled clients.
-    pub stalls: Stalls,
+    /// Responses that their clients left unread for too long, and requests that they left incomplete.
+    pub stalled: AtomicU64,
+    /// What "too long" means for those two: `stall_timeout_ms`.
+    pub stall_timeout: Duration,
+    /// Bytes of the responses of all listeners that clients have not read.
+    pub unread_bytes: Outstanding,
     /// Requests and streams that are open.
     pub open_requests: AtomicUsize,
     /// Bytes of incompletely received messages.
@@ -92,11 +95,11 @@ pub struct ShardMeter {
 }
 
 impl Meters {
-    /// All counters at zero, for services with these methods. See [`Stalls::timeout`] for `stall_timeout`.
+    /// All counters at zero, for services with these methods.
     pub fn new(shards: u32, methods: &'static [Method], stall_timeout: Duration) -> Meters {
         let waiting_batches = Arc::new(Outstanding::default());
         let shard = || ShardMeter {
-            stalls: Stalls::new(stall_timeout),
+            stall_timeout,
             waiting_batches: Outstanding::on_one_shard(Arc::clone(&waiting_batches)),
             ..ShardMeter::new(methods)
         };
@@ -127,7 +130,9 @@ impl ShardMeter {
             connections: AtomicUsize::new(0),
             accepted: AtomicU64::new(0),
             stuck: AtomicU64::new(0),
-            stalls: Stalls::default(),
+            stalled: AtomicU64::new(0),
+            stall_timeout: Duration::from_millis(STALLED_CONNECTION_MS),
+            unread_bytes: Outstanding::default(),
             open_requests: AtomicUsize::new(0),
             partial_bytes: Outstanding::default(),
             senders: AtomicU64::new(0),

@@ -48,7 +48,7 @@ impl RequestContext {
 
     /// Closes the connection if the client stops sending a request, or stops reading a response.
     pub fn watch_progress(&self, client: &ClientConnection) -> Arc<Progress> {
-        self.meter.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
+        self.slots.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
     }
 
     pub fn sizing(&self) -> Sizing {

@@ -17,6 +17,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::meters::closer::Closer;
 use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::meters::stalls::Stalls;
 use parking_lot::Mutex;
 
 use self::requests::RequestMemory;
@@ -92,6 +93,7 @@ impl Share {
 pub(crate) struct RequestSlots {
     pub(super) meter: Arc<ShardMeter>,
     pub(super) clients: Arc<Clients>,
+    pub(crate) stalls: Stalls,
     /// The shard's parts of the broker's counters in [`Clients`].
     requests: Outstanding,
     pub(super) writes: Outstanding,
@@ -120,6 +122,7 @@ impl RequestSlots {
     pub(crate) fn new(meter: Arc<ShardMeter>, clients: Arc<Clients>) -> RequestSlots {
         let part_of = |all| Outstanding::on_one_shard(Arc::clone(all));
         RequestSlots {
+            stalls: Stalls::new(Arc::clone(&meter)),
             requests: part_of(&clients.requests),
             writes: part_of(&clients.writes),
             responses: part_of(&clients.responses),

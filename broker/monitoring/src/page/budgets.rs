@@ -29,7 +29,7 @@ pub(super) fn write(
     let partial = meters.shards.iter().map(|shard| shard.partial_bytes.bytes()).sum();
     let sizes = Sizes::new(sizing);
     budget("incomplete_requests", partial, sizes.requests.broker.min(shards * sizes.incomplete_per_shard), 1);
-    let outstanding = meters.shards.iter().map(|shard| shard.stalls.unread.bytes()).sum();
+    let outstanding = meters.shards.iter().map(|shard| shard.unread_bytes.bytes()).sum();
     let connections: usize = meters.shards.iter().map(|shard| shard.connections.load(Relaxed)).sum();
     let responses_max = sizes.responses.broker + sizes.response_reserve.broker;
     budget("responses", outstanding, responses_max.min(connections * limits::RESPONSE_BYTES_MAX), 1);

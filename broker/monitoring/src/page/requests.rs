@@ -52,7 +52,7 @@ pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     writer.one(&f::CONNECTIONS, sum(&|shard| shard.connections.load(Relaxed) as f64))?;
     writer.one(&f::ACCEPTED, sum(&|shard| shard.accepted.load(Relaxed) as f64))?;
     writer.family(&f::STALLED, |samples| {
-        samples.add(&[("at", "response")], sum(&|shard| shard.stalls.closed() as f64))?;
+        samples.add(&[("at", "response")], sum(&|shard| shard.stalled.load(Relaxed) as f64))?;
         samples.add(&[("at", "socket")], sum(&|shard| shard.stuck.load(Relaxed) as f64))
     })
 }

@@ -3,14 +3,13 @@
 //! A response is asked for its next bytes when the client has opened its flow-control window. It is stalled if it was not asked
 //! for `stall_timeout_ms` after its last bytes, whatever the socket does.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::limits;
+use crate::meters::ShardMeter;
 use crate::meters::closer::Closer;
 use crate::meters::outstanding::Outstanding;
 
@@ -23,11 +22,8 @@ const TAKEN: u32 = u32::MAX;
 /// The responses and requests of one shard that are watched.
 #[derive(Debug)]
 pub struct Stalls {
-    timeout: Duration,
+    meter: Arc<ShardMeter>,
     watched: Mutex<Vec<Weak<Progress>>>,
-    closed: AtomicU64,
-    /// Bytes of the responses of all listeners that clients have not read.
-    pub unread: Outstanding,
 }
 
 /// The progress of one response or request.
@@ -39,22 +35,10 @@ pub struct Progress {
     closer: Arc<Closer>,
 }
 
-impl Default for Stalls {
-    fn default() -> Stalls {
-        Stalls::new(Duration::from_millis(limits::STALLED_CONNECTION_MS))
-    }
-}
-
 impl Stalls {
-    /// Closes connections that make no progress for `timeout`.
-    pub fn new(timeout: Duration) -> Stalls {
-        let unread = Outstanding::new(isize::MAX.cast_unsigned());
-        Stalls { timeout, watched: Mutex::default(), closed: AtomicU64::new(0), unread }
-    }
-
-    /// How long a client may leave a response unread, or a request incomplete.
-    pub fn timeout(&self) -> Duration {
-        self.timeout
+    /// Closes connections that make no progress for [`ShardMeter::stall_timeout`], and counts them in `meter`.
+    pub fn new(meter: Arc<ShardMeter>) -> Stalls {
+        Stalls { meter, watched: Mutex::default() }
     }
 
     /// Watches a response or a request. `connection` has the unread responses of its connection.
@@ -72,14 +56,9 @@ impl Stalls {
         progress
     }
 
-    /// How many responses were found stalled.
-    pub fn closed(&self) -> u64 {
-        self.closed.load(Ordering::Relaxed)
-    }
-
     /// Checks for ever.
     pub async fn run(&self) {
-        let pause = self.timeout / SWEEPS;
+        let pause = self.meter.stall_timeout / SWEEPS;
         loop {
             tokio::time::sleep(pause).await;
             self.sweep();
@@ -96,7 +75,7 @@ impl Stalls {
             }
             progress.sweeps.store(sweeps + 1, Ordering::Relaxed);
             if sweeps >= SWEEPS {
-                self.closed.fetch_add(1, Ordering::Relaxed);
+                self.meter.stalled.fetch_add(1, Ordering::Relaxed);
                 progress.closer.close();
             }
             sweeps < SWEEPS
@@ -137,7 +116,14 @@ impl Drop for Progress {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::limits;
+
+    fn stalls() -> Stalls {
+        Stalls::new(Arc::new(ShardMeter::new(&[])))
+    }
 
     fn outstanding() -> Arc<Outstanding> {
         Arc::new(Outstanding::new(limits::RESPONSE_BYTES_MAX))
@@ -145,7 +131,7 @@ mod tests {
 
     #[test]
     fn only_a_response_that_is_not_asked_again_is_stalled() {
-        let stalls = Stalls::default();
+        let stalls = stalls();
         let (stalled, idle) = (Arc::<Closer>::default(), Arc::<Closer>::default());
         let slow = stalls.watch(outstanding(), Arc::clone(&stalled));
         let quiet = stalls.watch(outstanding(), Arc::clone(&idle));
@@ -156,10 +142,10 @@ mod tests {
             stalls.sweep();
         }
         assert!(!stalled.is_closed());
-        assert_eq!(stalls.closed(), 0);
+        assert_eq!(stalls.meter.stalled.load(Ordering::Relaxed), 0);
         stalls.sweep();
         assert!(stalled.is_closed() && !idle.is_closed());
-        assert_eq!(stalls.closed(), 1);
+        assert_eq!(stalls.meter.stalled.load(Ordering::Relaxed), 1);
         drop(quiet);
         stalls.sweep();
         assert!(stalls.watched.lock().is_empty());
@@ -167,19 +153,21 @@ mod tests {
 
     #[test]
     fn finished_responses_do_not_accumulate_between_sweeps() {
-        let stalls = Stalls::default();
+        let stalls = stalls();
         let watch = || stalls.watch(outstanding(), Arc::default());
         let open: Vec<_> = (0..10).map(|_| watch()).collect();
         open.iter().for_each(|response| response.handed_out(1));
         (0..10_000).for_each(|_| drop(watch()));
         assert!(stalls.watched.lock().len() <= 4 * open.len());
         (0..=SWEEPS).for_each(|_| stalls.sweep());
-        assert_eq!(stalls.closed(), open.len() as u64);
+        assert_eq!(stalls.meter.stalled.load(Ordering::Relaxed), open.len() as u64);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_connection_is_closed_after_the_configured_timeout() {
-        let (stalls, closer) = (Stalls::new(Duration::from_secs(400)), Arc::<Closer>::default());
+        let meter = ShardMeter { stall_timeout: Duration::from_secs(400), ..ShardMeter::new(&[]) };
+        let stalls = Stalls::new(Arc::new(meter));
+        let closer = Arc::<Closer>::default();
         let response = stalls.watch(outstanding(), Arc::clone(&closer));
         response.handed_out(10);
         let mut running = Box::pin(stalls.run());
@@ -191,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_connection_hands_out_no_more_than_its_share() {
-        let (stalls, outstanding) = (Stalls::default(), outstanding());
+        let (stalls, outstanding) = (stalls(), outstanding());
         let first = stalls.watch(Arc::clone(&outstanding), Arc::default());
         let second = stalls.watch(outstanding, Arc::default());
         first.handed_out(limits::RESPONSE_BYTES_MAX);

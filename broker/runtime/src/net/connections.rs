@@ -110,7 +110,7 @@ impl Connection {
 
     /// How long the client may leave a response unread, or a request incomplete.
     pub fn stall_timeout(&self) -> Duration {
-        self.counted.0.stalls.timeout()
+        self.counted.0.stall_timeout
     }
 
     /// From now on, the current thread polls the socket. Its limits and counters stay those of the shard that accepted it.

@@ -134,7 +134,7 @@ impl Socket {
             self.stalled = None;
             return result;
         };
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(meter.stalls.timeout())));
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(meter.stall_timeout)));
         if stalled.as_mut().poll(cx).is_ready() {
             meter.stuck.fetch_add(1, Ordering::Relaxed);
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer has stopped reading")));

@@ -117,7 +117,7 @@ impl RequestSlot {
 
     fn replace(&self, charge: &mut Charge, new: Charge) {
         let old = std::mem::replace(charge, new);
-        self.slots.meter.stalls.unread.change(old.bytes, new.bytes);
+        self.slots.meter.unread_bytes.change(old.bytes, new.bytes);
         let bytes_in = |pool| [old, new].map(|charge| if charge.pool == pool { charge.bytes } else { 0 });
         let [from, to] = bytes_in(Pool::Budget);
         self.share.answers.change(from, to);
@@ -199,7 +199,7 @@ mod tests {
                 slot.handed_out(REDUCED_FETCH_BYTES);
                 held.push(slot);
             }
-            assert_eq!(slots.meter.stalls.unread.bytes(), 3 * RESPONSE_BYTES_PER_CLIENT_MAX + max);
+            assert_eq!(slots.meter.unread_bytes.bytes(), 3 * RESPONSE_BYTES_PER_CLIENT_MAX + max);
             let next = take();
             assert!(!next.admit(&waker));
             held[0].sent();
@@ -208,7 +208,7 @@ mod tests {
             drop((paused, held));
             assert!(next.admit(&waker) && !next.uses_reserve());
             assert_eq!(next.reserves().map(Outstanding::bytes), [0, 0]);
-            assert_eq!(slots.meter.stalls.unread.bytes(), 0);
+            assert_eq!(slots.meter.unread_bytes.bytes(), 0);
         }
     }
 }
