@@ -3,14 +3,11 @@
 //! Counting must cost next to nothing: one relaxed atomic operation for a batch, a round, or a request. Each shard has its own
 //! counters, and the HTTP thread adds them up.
 
-pub mod closer;
 pub mod groups;
 pub mod histogram;
 pub mod kafka;
-pub mod outstanding;
 pub mod progress;
 pub mod requests;
-pub mod stalls;
 pub mod traffic;
 pub mod workers;
 
@@ -22,9 +19,9 @@ use caudal_broker_log::journal::JournalStats;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use self::outstanding::Outstanding;
 use crate::limits::{DIRECT_SYNCS_MAX, STALLED_CONNECTION_MS};
 use crate::pacing::disk_budget::DiskBudget;
+use crate::pacing::outstanding::Outstanding;
 use groups::GroupsMeter;
 use histogram::Histogram;
 use kafka::KafkaMeter;

@@ -10,10 +10,10 @@ use std::task::{Context, Poll};
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::meters::closer::Closer;
-use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::net::closer::Closer;
 use caudal_broker_runtime::net::connections::Connection;
 use caudal_broker_runtime::net::tls::{Mode, Proof};
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use caudal_proto::secret::is_same;
 use parking_lot::{Mutex, MutexGuard};

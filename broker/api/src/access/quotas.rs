@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_broker_state::{Access, Quota};
 use parking_lot::Mutex;
 

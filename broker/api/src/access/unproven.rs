@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
-use caudal_broker_runtime::meters::closer::Closer;
+use caudal_broker_runtime::net::closer::Closer;
 use parking_lot::Mutex;
 
 use crate::limits::LOGIN_MS;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_config::sizing::{Share, Sizing};
-use caudal_broker_runtime::meters::outstanding::{Charge, Outstanding};
+use caudal_broker_runtime::pacing::outstanding::{Charge, Outstanding};
 
 use super::by_client::ByClient;
 use super::sizes::Sizes;

@@ -20,8 +20,8 @@ pub use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
 pub use caudal_broker_config::sizing::{Share, Sizing};
-pub use caudal_broker_runtime::meters::outstanding::Charge;
-pub use caudal_broker_runtime::meters::stalls::Progress;
+pub use caudal_broker_runtime::net::stalls::Progress;
+pub use caudal_broker_runtime::pacing::outstanding::Charge;
 
 pub use self::clients::ReadPermit;
 pub use self::sent_ahead::LOOK;

@@ -15,9 +15,9 @@ use std::task::Poll;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::meters::ShardMeter;
-use caudal_broker_runtime::meters::closer::Closer;
-use caudal_broker_runtime::meters::outstanding::Outstanding;
-use caudal_broker_runtime::meters::stalls::Stalls;
+use caudal_broker_runtime::net::closer::Closer;
+use caudal_broker_runtime::net::stalls::Stalls;
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use parking_lot::Mutex;
 
 use self::requests::RequestMemory;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_broker_base::usage::SharedBudget;
 use caudal_broker_runtime::meters::Meters;
-use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_broker_runtime::views::Views;
 
 use super::clients::{Clients, Memory};

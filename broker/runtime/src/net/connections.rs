@@ -22,8 +22,8 @@ use super::socket::round_trip;
 use super::tls::{Proof, Stream};
 use crate::limits;
 use crate::meters::ShardMeter;
-use crate::meters::closer::Closer;
-use crate::meters::outstanding::Outstanding;
+use crate::net::closer::Closer;
+use crate::pacing::outstanding::Outstanding;
 
 /// How often a connection that is not being read is checked for its end.
 const END_LOOK: Duration = Duration::from_millis(250);

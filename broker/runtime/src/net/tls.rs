@@ -29,7 +29,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::socket::Socket;
 use crate::limits::TLS_HANDSHAKES_AT_ONCE;
-use crate::meters::closer::Closer;
+use crate::net::closer::Closer;
 pub use files::TlsError;
 use generation::Generation;
 pub use java_subject::java_subject;

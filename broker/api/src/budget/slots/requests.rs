@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 
 use super::{RequestSlot, have_room};
 use crate::budget::clients::ReadPermit;

@@ -4,7 +4,7 @@
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
-use caudal_broker_runtime::meters::outstanding::Outstanding;
+use caudal_broker_runtime::pacing::outstanding::Outstanding;
 
 use super::{RequestSlot, have_room};
 use crate::limits::RESPONSE_RESERVE_BYTES_PER_CONNECTION;

@@ -13,7 +13,7 @@ use tokio_rustls::TlsStream;
 use uuid::Uuid;
 
 use super::Proof;
-use crate::meters::closer::Closer;
+use crate::net::closer::Closer;
 use crate::net::socket::{Socket, Tracked};
 
 /// A connection after its handshake. TLS keeps written bytes back while the socket is full, so writers must flush.

@@ -10,8 +10,8 @@ use std::task::Waker;
 use parking_lot::Mutex;
 
 use crate::meters::ShardMeter;
-use crate::meters::closer::Closer;
-use crate::meters::outstanding::Outstanding;
+use crate::net::closer::Closer;
+use crate::pacing::outstanding::Outstanding;
 
 /// Checks within the time after which a response counts as stalled.
 const SWEEPS: u32 = 4;
