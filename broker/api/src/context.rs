@@ -17,11 +17,11 @@ use caudal_broker_runtime::views::Views;
 
 use crate::access::Security;
 use crate::access::caller::Caller;
+use crate::access::headers::ForwardHeaders;
 use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
-use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::queues::QueueMemory;
@@ -29,10 +29,10 @@ use crate::records::growth::RoutedWrites;
 use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
 use crate::remote::Connections;
-use crate::remote::headers::ForwardHeaders;
 use crate::remote::outages::Outages;
 use crate::schemas::follower::Follower;
 use crate::server::About;
+use crate::shards::Shards;
 use crate::statistics::sampler::Statistics;
 
 /// The broker, as one caller may use it. A listener gets one without a caller, and binds copies of it to its clients.

@@ -44,6 +44,7 @@ mod relay;
 mod remote;
 pub mod schemas;
 pub mod server;
+mod shards;
 mod statistics;
 pub mod topics;
 pub mod transactions;

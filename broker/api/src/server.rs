@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use crate::RequestContext;
 use crate::access::Security;
 use crate::access::caller::Caller;
+use crate::access::headers::ForwardHeaders;
 pub use crate::access::oidc::{KeySet, Provider};
 pub use crate::access::run as audit;
 use crate::access::webhooks::{self, Webhooks};
@@ -32,7 +33,6 @@ use crate::budget::turns::Turns;
 use crate::budget::usage;
 use crate::cluster::levels;
 pub use crate::cluster::members::newcomers;
-use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::groups::survey;
 use crate::limits::{
@@ -42,9 +42,9 @@ use crate::listener::Starting;
 use crate::queues::{dead_letters, forward};
 use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
-use crate::remote::headers::ForwardHeaders;
 use crate::remote::{Connections, outages};
 use crate::schemas::{follower, remote_export};
+use crate::shards::Shards;
 use crate::statistics::sampler::{self, Statistics};
 
 static BUILD: OnceLock<String> = OnceLock::new();

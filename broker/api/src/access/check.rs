@@ -10,8 +10,8 @@ use super::Security;
 use super::caller::{Caller, Identity};
 use super::needs::Needs;
 use crate::RequestContext;
+use crate::access::headers::ForwardHeaders;
 use crate::errors::shown;
-use crate::remote::headers::ForwardHeaders;
 
 /// Shows that a right was checked.
 #[derive(Debug, Clone, Copy)]

@@ -25,9 +25,9 @@ use super::caller::{Caller, Identity, Login};
 use super::needs::Needs;
 use super::quotas::CountedConnection;
 use crate::RequestContext;
+use crate::access::headers::{CALLER, ForwardHeaders};
 use crate::budget::slots::Origin;
 use crate::errors::invalid;
-use crate::remote::headers::{CALLER, ForwardHeaders};
 
 /// What the broker knows about one connection.
 pub struct ClientConnection {

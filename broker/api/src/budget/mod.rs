@@ -6,7 +6,6 @@ pub(crate) mod by_client;
 pub(crate) mod clients;
 pub(crate) mod inflating;
 pub(crate) mod permits;
-mod quota_waits;
 pub(crate) mod sent_ahead;
 mod sizes;
 pub(crate) mod slots;
@@ -31,6 +30,9 @@ pub use self::steps::Next;
 pub use self::turns::{Steps, Turns};
 use crate::RequestContext;
 use crate::access::ClientConnection;
+
+pub(crate) const ABOVE_QUOTA: Refusal =
+    Refusal::Throttled { limit: "the memory for requests that exceed their user's quota" };
 
 impl RequestContext {
     /// Takes a slot for the next request of a connection.

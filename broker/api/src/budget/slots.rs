@@ -92,7 +92,7 @@ impl Share {
 #[derive(Debug)]
 pub(crate) struct RequestSlots {
     pub(super) meter: Arc<ShardMeter>,
-    pub(super) clients: Arc<Clients>,
+    pub(crate) clients: Arc<Clients>,
     pub(crate) stalls: Stalls,
     /// The shard's parts of the broker's counters in [`Clients`].
     requests: Outstanding,

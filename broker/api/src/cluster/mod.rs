@@ -1,5 +1,6 @@
 //! The brokers of the cluster, the leaders of partitions, and the operations that change them.
 
+mod annotations;
 pub mod balancer;
 pub(crate) mod control;
 mod demotions;
@@ -14,7 +15,6 @@ mod recover;
 mod remote_topics;
 mod removal;
 mod scrub;
-pub(crate) mod shards;
 mod throttles;
 
 use caudal_broker_base::ids::PartitionId;

@@ -22,8 +22,8 @@ use super::counted::Ending;
 use super::partition::PartitionHandle;
 use crate::RequestContext;
 use crate::budget::sent_ahead::SentAhead;
-use crate::cluster::shards::Gathered;
 use crate::limits::PRODUCE_IN_FLIGHT_MAX;
+use crate::shards::Gathered;
 
 /// The batches of one producer. `T` identifies a batch to the listener.
 ///

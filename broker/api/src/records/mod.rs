@@ -24,6 +24,7 @@ pub(crate) mod reading;
 pub(crate) mod rejections;
 mod stream;
 mod tiered;
+mod trim;
 pub(crate) mod validation;
 mod waiter;
 

@@ -11,7 +11,6 @@
 //! * A write that may have arrived is repeated only if that is harmless. Otherwise it fails with `UnknownOutcome`.
 
 mod connections;
-pub(crate) mod headers;
 mod leaders;
 pub(crate) mod outages;
 

@@ -6,8 +6,8 @@ use caudal_broker_base::rights::{Operation, Right};
 
 use crate::RequestContext;
 use crate::access::Allowed;
+use crate::access::headers::TOPIC_ID;
 use crate::errors::invalid;
-use crate::remote::headers::TOPIC_ID;
 
 impl RequestContext {
     /// A handle with which deleting, altering, growing or trimming a topic fails unless the topic has this id. The broker that
@@ -27,12 +27,12 @@ impl RequestContext {
     }
 
     /// Checks the permission that a change needs on a topic, and the topic's id.
-    pub(super) fn on_expected_topic(&self, name: &str) -> Result<Allowed, Refusal> {
+    pub(crate) fn on_expected_topic(&self, name: &str) -> Result<Allowed, Refusal> {
         let allowed = self.on_topic(name)?;
         self.check_topic_id(self.topic_id(name)).map(|()| allowed)
     }
 
-    pub(super) fn check_topic_id(&self, actual: Option<TopicId>) -> Result<(), Refusal> {
+    pub(crate) fn check_topic_id(&self, actual: Option<TopicId>) -> Result<(), Refusal> {
         let Some(expected) = &self.forwarding.topic_id else { return Ok(()) };
         let expected = uuid::Uuid::try_parse_ascii(expected.as_bytes()).map(TopicId);
         match expected.map_err(|_| invalid(TOPIC_ID, "expected a topic id in the form of a UUID"))? {

@@ -1,7 +1,6 @@
 //! Finds, describes and changes topics. A topic is found only for a caller with the permission that its request needs.
 
 mod admin;
-mod annotations;
 mod describe;
 mod expected_id;
 mod leaders;
@@ -9,7 +8,6 @@ pub(crate) mod locate;
 mod metadata;
 mod missing;
 mod segment_fit;
-mod trim;
 
 pub use caudal_broker_base::ids::{PartitionId, TopicId};
 pub use caudal_broker_state::{

@@ -6,8 +6,8 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
 
 use super::{RequestSlot, have_room};
+use crate::budget::ABOVE_QUOTA;
 use crate::budget::clients::ReadPermit;
-use crate::budget::quota_waits::ABOVE_QUOTA;
 use crate::budget::sizes::Limit;
 use crate::errors::invalid;
 use crate::limits;

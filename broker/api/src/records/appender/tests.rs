@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::access::Security;
-use crate::cluster::shards::Shards;
 use crate::limits::STREAMED_BYTES_MAX;
+use crate::shards::Shards;
 
 fn broker() -> (RequestContext, PartitionHandle, mpsc::Receiver<ShardCall>) {
     let (inbox, calls) = mpsc::channel(2 * PRODUCE_IN_FLIGHT_MAX);

@@ -44,7 +44,7 @@ impl ForwardHeaders {
     }
 
     /// The headers to send: the request is marked, names its caller and its cluster, and times out when the caller's does.
-    pub(super) fn for_caller(&self, caller: &Caller, cluster_id: &str) -> MetadataMap {
+    pub(crate) fn for_caller(&self, caller: &Caller, cluster_id: &str) -> MetadataMap {
         let name = || caller.header().parse().expect("invariant: words, a number and an address are ASCII");
         let mut headers = MetadataMap::new();
         for (header, value) in [

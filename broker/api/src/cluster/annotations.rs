@@ -8,12 +8,12 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{ANNOTATIONS_LEVEL, AnnotationChange, Annotations, Reply, Request};
 use caudal_proto::{methods, v1};
 
-use super::locate;
+use super::control;
 use crate::access::Needs;
-use crate::cluster::control;
 use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::TOPICS_PER_REQUEST_MAX;
 use crate::remote::decode;
+use crate::topics::locate;
 use crate::{Boxed, RequestContext};
 
 impl RequestContext {

@@ -4,12 +4,9 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::Quota;
 use tokio::time::sleep;
 
-use super::{Charge, LOOK};
 use crate::RequestContext;
+use crate::budget::{ABOVE_QUOTA, Charge, LOOK};
 use crate::limits::{OPEN_REQUEST_BYTES, QUOTA_PRODUCE_WAIT_MS};
-
-pub(super) const ABOVE_QUOTA: Refusal =
-    Refusal::Throttled { limit: "the memory for requests that exceed their user's quota" };
 
 impl RequestContext {
     /// Called once for each request over HTTP, as soon as its user is known. Waits for the quota of requests.

@@ -9,11 +9,11 @@ use caudal_proto::v1::trim_topic_request::Before;
 use caudal_proto::{methods, v1};
 use futures_util::future::join_all;
 
-use super::locate;
 use crate::RequestContext;
 use crate::errors::{Failed, invalid};
 use crate::records::PartitionHandle;
 use crate::records::list_offsets::{self, Time, Times};
+use crate::topics::locate;
 
 /// Partitions of one request that are trimmed at the same time.
 const TRIMS_TOGETHER: usize = 256;
