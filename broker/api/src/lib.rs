@@ -30,6 +30,7 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 pub mod access;
+pub mod admin;
 pub mod budget;
 pub mod cluster;
 mod context;

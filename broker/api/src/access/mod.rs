@@ -16,13 +16,13 @@ mod credentials;
 mod delegation;
 mod guesses;
 pub(crate) mod headers;
-mod keys;
 mod login;
 mod needs;
 pub(crate) mod oidc;
 mod quota_waits;
 mod quotas;
-mod rules;
+pub(crate) mod rules;
+pub(crate) mod secret_keys;
 mod service_account;
 mod session;
 mod sigv4;
@@ -31,7 +31,6 @@ mod subjects;
 mod tokens;
 mod tolerated;
 mod unproven;
-mod users;
 pub mod webhooks;
 
 use std::sync::Arc;
@@ -59,7 +58,6 @@ pub use self::rules::{host as parse_host, message as rule_message, parse as pars
 pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
 pub use self::subjects::Name as SubjectName;
-pub use self::users::{credential as scram_credential, mechanism as scram_mechanism};
 use self::webhooks::Webhooks;
 use crate::RequestContext;
 use crate::budget::permits::Permits;
@@ -173,7 +171,7 @@ async fn warn_of_users(views: &Views) {
 }
 
 /// Bytes that nobody can guess.
-fn random<const N: usize>() -> [u8; N] {
+pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).expect("invariant: the system gave random bytes when the broker started");
     bytes

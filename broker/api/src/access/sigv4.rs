@@ -16,7 +16,7 @@ use caudal_proto::secret::is_same;
 use tokio::time::sleep;
 
 use super::caller::{Caller, Identity, ProvenBy};
-use super::keys::{hex, secret_access_key};
+use super::secret_keys::{hex, secret_access_key};
 use super::{ClientConnection, Needs};
 use crate::RequestContext;
 use crate::errors::shown;

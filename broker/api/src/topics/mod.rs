@@ -1,13 +1,10 @@
 //! Finds, describes and changes topics. A topic is found only for a caller with the permission that its request needs.
 
-mod admin;
 mod describe;
 mod expected_id;
-mod leaders;
 pub(crate) mod locate;
 mod metadata;
 mod missing;
-mod segment_fit;
 
 pub use caudal_broker_base::ids::{PartitionId, TopicId};
 pub use caudal_broker_state::{

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::scram_mechanism;
+use caudal_broker_api::admin::scram_mechanism;
 use caudal_broker_api::errors::{Refusal, invalid};
 use caudal_proto::v1;
 use tokio::time::timeout;

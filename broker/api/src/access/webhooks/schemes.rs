@@ -9,7 +9,7 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use tonic::codegen::http::HeaderMap;
 
-use crate::access::keys::hex;
+use crate::access::secret_keys::hex;
 use crate::limits::{
     WEBHOOK_SIGNATURES_MAX, WEBHOOK_SKEW_MS_MAX, WEBHOOK_TEXT_BYTES_MAX, WEBHOOK_VENDOR_HEADERS_MAX,
 };

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{NewCredential, scram_credential, scram_mechanism};
+use caudal_broker_api::access::NewCredential;
+use caudal_broker_api::admin::{scram_credential, scram_mechanism};
 use caudal_broker_api::errors::{Failed, Refusal, invalid};
 use caudal_kafka::messages::alter_user_scram_credentials::{self as alter, Upsertion};
 use caudal_kafka::messages::describe_user_scram_credentials::{Credential, Request, Response, UserResult};

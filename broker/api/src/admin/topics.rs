@@ -11,11 +11,12 @@ use caudal_broker_state::{
 };
 use caudal_proto::{methods, v1};
 
-use super::{leaders, locate, segment_fit};
+use super::{leaders, segment_fit};
 use crate::cluster::control;
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
 use crate::remote::decode;
+use crate::topics::locate;
 use crate::{Boxed, RequestContext, limits};
 
 fn check_topics(count: usize) -> Result<(), Refusal> {

@@ -1,15 +1,15 @@
 //! Creates, lists and revokes the keys of users.
 
 use aws_lc_rs::signature::RsaParameters;
-use aws_lc_rs::{digest, hmac, rsa};
+use aws_lc_rs::{digest, rsa};
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_state::{AccessChange, KeyKind, USER_KEYS_LEVEL, User, UserKey};
-use caudal_proto::authority::Authority;
 use caudal_proto::{methods, v1};
 
 use super::users::{check_change, decide};
 use crate::RequestContext;
+use crate::access::secret_keys::{hex, secret_access_key};
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{USER_KEY_BITS, USER_KEY_BYTES_MAX};
 
@@ -18,7 +18,6 @@ const KINESIS: &str = "kinesis";
 
 /// An access key has the lengths of AWS's, in hexadecimal digits.
 const ACCESS_KEY_ID_DIGITS: usize = 20;
-const SECRET_DIGITS: usize = 40;
 const SEED_BYTES: usize = 32;
 
 impl RequestContext {
@@ -117,17 +116,6 @@ fn restored_access_key(request: &v1::CreateUserKeyRequest) -> Result<(String, Ke
     let cluster_key =
         cluster_key.ok_or_else(|| invalid("public_key", "expected the hash of a cluster key"))?;
     Ok((id.clone(), KeyKind::Kinesis { cluster_key }))
-}
-
-/// The secret is derived, so that no data directory or backup contains it. A change here invalidates all access keys.
-pub(super) fn secret_access_key(cluster_key: &Authority, id: &str) -> String {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, cluster_key.secret_line().as_bytes());
-    hex(&hmac::sign(&key, format!("caudal access key {id}").as_bytes()).as_ref()[..SECRET_DIGITS / 2])
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 fn description(user: &User, key: &UserKey) -> v1::UserKey {

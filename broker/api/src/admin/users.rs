@@ -15,9 +15,9 @@ use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
 use caudal_proto::{methods, v1};
 
-use super::check::Allowed;
-use super::random;
 use crate::RequestContext;
+use crate::access::check::Allowed;
+use crate::access::random;
 use crate::cluster::control;
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{PASSWORD_BYTES_MAX, SALT_BYTES};

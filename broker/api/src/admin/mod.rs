@@ -1,0 +1,12 @@
+//! Changes topics, users, keys and ACLs. The controller decides, whichever broker gets the request.
+//!
+//! This module is above those whose subjects it changes, because a topic's settings are checked against schemas and queues.
+
+mod keys;
+mod leaders;
+mod rules;
+mod segment_fit;
+mod topics;
+mod users;
+
+pub use self::users::{credential as scram_credential, mechanism as scram_mechanism};
