@@ -49,6 +49,7 @@ mod shards;
 mod statistics;
 pub mod topics;
 pub mod transactions;
+pub mod webhooks;
 
 pub use self::context::RequestContext;
 

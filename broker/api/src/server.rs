@@ -24,7 +24,6 @@ use crate::access::caller::Caller;
 use crate::access::headers::ForwardHeaders;
 pub use crate::access::oidc::{KeySet, Provider};
 pub use crate::access::run as audit;
-use crate::access::webhooks::{self, Webhooks};
 use crate::budget::clients::Clients;
 use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
@@ -46,6 +45,7 @@ use crate::remote::{Connections, outages};
 use crate::schemas::{follower, remote_export};
 use crate::shards::Shards;
 use crate::statistics::sampler::{self, Statistics};
+use crate::webhooks::{self, Webhooks};
 
 static BUILD: OnceLock<String> = OnceLock::new();
 

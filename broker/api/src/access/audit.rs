@@ -159,11 +159,11 @@ impl Security {
         }
     }
 
-    pub(super) fn audit_login(&self, caller: &Caller, identity: &Identity, by: &str) {
+    pub(crate) fn audit_login(&self, caller: &Caller, identity: &Identity, by: &str) {
         self.record(Kind::Login, caller, self.name(identity), by);
     }
 
-    pub(super) fn audit_failure(&self, caller: &Caller, user: &str, why: &str) {
+    pub(crate) fn audit_failure(&self, caller: &Caller, user: &str, why: &str) {
         self.record(Kind::LoginFailed, caller, user.to_owned(), why);
     }
 

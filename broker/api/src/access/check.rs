@@ -82,7 +82,7 @@ impl Security {
     }
 
     /// With outdated users and ACLs, neither an approval nor a denial can be trusted. The holder of the cluster key needs neither.
-    pub(super) fn check_metadata(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_metadata(&self) -> Result<(), Refusal> {
         if self.views.demotion.is_stale() { Err(Refusal::StaleMetadata) } else { Ok(()) }
     }
 

@@ -31,7 +31,7 @@ use crate::errors::invalid;
 
 /// What the broker knows about one connection.
 pub struct ClientConnection {
-    pub(super) anonymous: Caller,
+    pub(crate) anonymous: Caller,
     pub(super) proof: Proof,
     pub(crate) closer: Arc<Closer>,
     pub(crate) outstanding: Arc<Outstanding>,
@@ -179,7 +179,7 @@ impl ClientConnection {
         security.admit_call(&caller).map(|()| caller)
     }
 
-    pub(super) fn remembered(&self, security: &Security, header: &[u8], now_ms: u64) -> Option<Identity> {
+    pub(crate) fn remembered(&self, security: &Security, header: &[u8], now_ms: u64) -> Option<Identity> {
         let proven = self.proven();
         let (known, identity, until_ms) = proven.last.as_ref()?;
         let has_ended = matches!(identity, Identity::User(login) if security.time_left(login).is_err());
@@ -195,7 +195,7 @@ impl ClientConnection {
     }
 
     /// Completes a login, and counts the connection against its user's quota.
-    pub(super) fn remember(
+    pub(crate) fn remember(
         &self,
         security: &Security,
         header: &[u8],

@@ -31,7 +31,6 @@ mod subjects;
 mod tokens;
 mod tolerated;
 mod unproven;
-pub mod webhooks;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -58,10 +57,10 @@ pub use self::rules::{host as parse_host, message as rule_message, parse as pars
 pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
 pub use self::subjects::Name as SubjectName;
-use self::webhooks::Webhooks;
 use crate::RequestContext;
 use crate::budget::permits::Permits;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
+use crate::webhooks::Webhooks;
 
 /// One for the broker.
 pub(crate) struct Security {
@@ -73,7 +72,7 @@ pub(crate) struct Security {
     provider: Option<Arc<Provider>>,
     subjects: subjects::Subjects,
     subject_rules: subject_rules::SubjectRules,
-    webhooks: Arc<Webhooks>,
+    pub(crate) webhooks: Arc<Webhooks>,
     /// When the next rejected certificate may be logged, by the monotonic clock.
     next_subject_log_ms: AtomicU64,
     /// The same for a certificate whose two spellings name different users.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
-use caudal_broker_api::access::webhooks::{Endpoint, Sender, SignedDelivery};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error, shown};
+use caudal_broker_api::webhooks::{Endpoint, Sender, SignedDelivery};
 use caudal_proto::methods;
 use http_body::Body as _;
 use serde_json::json;

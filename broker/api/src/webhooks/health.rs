@@ -17,7 +17,7 @@ use super::secrets::Secrets;
 use crate::RequestContext;
 use crate::access::ClientConnection;
 use crate::limits::{REJECTION_LOG_MS, WEBHOOK_CHECK_MS};
-use crate::listener::outcome_number;
+use crate::records::counted::number as outcome_number;
 
 /// Whether a delivery got as far as a matching signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
