@@ -43,6 +43,7 @@ pub mod records;
 pub mod redirect;
 mod relay;
 mod remote;
+mod schema_log;
 pub mod schemas;
 pub mod server;
 mod shards;

@@ -35,7 +35,7 @@ pub(crate) struct Follower {
     /// The number of requests that preceded the last catch-up, and its error.
     served: watch::Sender<(u64, Option<Refusal>)>,
     /// Lets the writers on the leader take turns. Safety does not depend on it.
-    pub(super) turn: Mutex<()>,
+    pub(crate) turn: Mutex<()>,
     pub(super) threads: Threads,
 }
 

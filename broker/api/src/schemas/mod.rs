@@ -2,11 +2,9 @@
 
 pub(crate) mod follower;
 mod health;
-mod leader;
 pub(crate) mod remote_export;
 mod threads;
 mod topic;
-mod write;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +23,7 @@ pub use self::topic::{RecordReader, SubjectWriter, TopicWriters};
 use crate::errors::{Failed, Refusal};
 use crate::{Boxed, RequestContext};
 
-const LOG: PartitionId = PartitionId { topic: TopicId::SCHEMAS, partition: 0 };
+pub(crate) const LOG: PartitionId = PartitionId { topic: TopicId::SCHEMAS, partition: 0 };
 
 pub(crate) type Snapshot = Arc<State>;
 

@@ -11,12 +11,12 @@ use caudal_proto::{batch, methods, v1};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use super::LOG;
 use crate::cluster::control;
 use crate::errors::{Failed, Refusal, invalid};
 use crate::limits::{ELECTION_WAIT_MS, SCHEMAS_READ_BYTES, SCHEMAS_WAIT_MS};
 use crate::records::{Item, PartitionHandle, Poll, PollResult, Sizes, convert};
 use crate::remote::{Policy, Repeat};
+use crate::schemas::LOG;
 use crate::topics::{locate, topic_id_bytes};
 use crate::{Boxed, RequestContext};
 
@@ -28,7 +28,7 @@ const POLICY: Policy = Policy::new(
 
 impl RequestContext {
     /// Calls the leader of a partition, as the broker itself.
-    pub(super) fn call_registry(
+    pub(crate) fn call_registry(
         &self,
         id: PartitionId,
         action: Action,

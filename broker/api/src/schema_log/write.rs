@@ -14,9 +14,9 @@ use caudal_proto::{methods, v1};
 use prost::Message;
 use tokio::time::{sleep, timeout};
 
-use super::{LOG, Work};
 use crate::errors::{Failed, Refusal, RegistryRefusal};
 use crate::limits::{FORWARD_MS, RELAY_PAUSE_MS};
+use crate::schemas::{LOG, Work};
 use crate::{Boxed, RequestContext, remote};
 
 /// Returns the encoded response, so that the loop is compiled once.
