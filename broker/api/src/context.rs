@@ -1,10 +1,12 @@
 //! The handle through which a listener uses the broker. Its calls are in the modules that they concern.
 
+pub(crate) mod about;
+
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use caudal_broker_base::ids::ShardId;
+use caudal_broker_base::ids::{NodeId, ShardId, TopicId};
 use caudal_broker_base::usage::Usage;
 use caudal_broker_runtime::clock::Clock;
 use caudal_broker_runtime::disk::readers::Readers;
@@ -14,7 +16,9 @@ use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::meters::groups::GroupsMeter;
 use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_runtime::views::Views;
+use caudal_broker_state::{Member, Topic};
 
+use self::about::About;
 use crate::access::Security;
 use crate::access::caller::Caller;
 use crate::access::headers::ForwardHeaders;
@@ -23,7 +27,6 @@ use crate::budget::permits::Permits;
 use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
 use crate::groups::ends::Ends;
-use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::queues::QueueMemory;
 use crate::records::growth::RoutedWrites;
 use crate::records::rejections::RejectionLog;
@@ -31,7 +34,6 @@ use crate::records::validation::Validating;
 use crate::remote::Connections;
 use crate::remote::outages::Outages;
 use crate::schemas::follower::Follower;
-use crate::server::About;
 use crate::shards::Shards;
 use crate::statistics::sampler::Statistics;
 
@@ -77,24 +79,13 @@ pub struct RequestContext {
 }
 
 impl RequestContext {
-    /// A handle for a listener with a thread of its own. A connection to another broker runs on the thread that opens it, so
-    /// the shards must not share that listener's connections, nor wait for its turns.
-    pub fn for_own_thread(&self) -> RequestContext {
-        RequestContext {
-            connections: Connections::new(self.about.directory.tls()),
-            turns: Turns::new(self.clock),
-            describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
-            ..self.clone()
-        }
-    }
-
     /// Reports a listener's shared budgets in the metrics and in health checks. `source` must not own a context.
     pub fn report_usage(&self, source: impl Fn() -> Vec<Usage> + Send + 'static) {
         self.views.usage.register(move |_| source());
     }
 
     /// As [`RequestContext::report_usage`], for budgets that each topic has.
-    pub fn report_topic_usage(&self, source: fn(&crate::topics::Topic) -> Vec<Usage>) {
+    pub fn report_topic_usage(&self, source: fn(&Topic) -> Vec<Usage>) {
         self.views
             .usage
             .register(move |views| views.catalog().topics().flat_map(|topic| source(topic)).collect());
@@ -162,5 +153,19 @@ impl RequestContext {
     /// A thread for a connection that replays old records; `None` if there is none.
     pub fn replay_thread(&self) -> Option<ReplayThread> {
         self.readers.replay_threads().choose()
+    }
+
+    /// All brokers, including those that are down.
+    pub fn brokers(&self) -> Vec<Member> {
+        self.views.catalog().members().cloned().collect()
+    }
+
+    /// Whether this broker is in contact with another one.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        self.views.is_up(node)
+    }
+
+    pub fn is_deleted(&self, id: TopicId) -> bool {
+        self.views.catalog().is_deleted(id)
     }
 }

@@ -41,7 +41,7 @@ pub mod listener;
 pub mod queues;
 pub mod records;
 pub mod redirect;
-mod relay;
+pub mod relay;
 mod remote;
 mod schema_log;
 pub mod schemas;

@@ -32,6 +32,7 @@ use crate::budget::turns::Turns;
 use crate::budget::usage;
 use crate::cluster::levels;
 pub use crate::cluster::members::newcomers;
+pub use crate::context::about::{About, SaslPlaintext};
 use crate::groups::ends::Ends;
 use crate::groups::survey;
 use crate::limits::{
@@ -57,40 +58,6 @@ pub fn set_build(build: String) {
 /// What [`set_build`] was first given.
 pub fn build() -> &'static str {
     BUILD.get().map_or("unknown", String::as_str)
-}
-
-/// What does not change while the broker runs.
-#[derive(Debug)]
-pub struct About {
-    /// The cluster's id.
-    pub cluster: String,
-    /// HOST:PORT of the gRPC listener, as clients reach it.
-    pub address: String,
-    /// The same for the endpoints of each listener, by the name of its protocol.
-    pub endpoints: BTreeMap<&'static str, Vec<String>>,
-    pub data_dir: PathBuf,
-    pub topic_defaults: TopicDefaults,
-    pub budgets: Budgets,
-    /// The settings and limits that Kafka's clients notice, by Kafka's names.
-    pub kafka_settings: BTreeMap<String, String>,
-    pub registry: RegistrySettings,
-    /// The identity and TLS settings of this broker, and the addresses of the others.
-    pub directory: Arc<Directory>,
-    /// Until this monotonic time, a blank broker may still learn that it has taken the place of a cluster's member.
-    pub unconfirmed_until_ms: u64,
-    pub sasl_plaintext: SaslPlaintext,
-    pub user_rules: UserRules,
-    /// The spelling of a subject that those rules see.
-    pub subject_format: SubjectFormat,
-}
-
-/// The Kafka endpoints that accept a login without TLS.
-#[derive(Debug, Default)]
-pub struct SaslPlaintext {
-    /// Their positions.
-    pub endpoints: Vec<usize>,
-    /// What they offer without TLS in addition to SCRAM.
-    pub mechanisms: Vec<&'static str>,
 }
 
 /// The parts of a running broker.
@@ -241,4 +208,17 @@ pub fn detached() -> std::io::Result<RequestContext> {
         connections: 1,
     };
     Ok(contexts(parts).remove(0))
+}
+
+impl RequestContext {
+    /// A handle for a listener with a thread of its own. A connection to another broker runs on the thread that opens it, so
+    /// the shards must not share that listener's connections, nor wait for its turns.
+    pub fn for_own_thread(&self) -> RequestContext {
+        RequestContext {
+            connections: Connections::new(self.about.directory.tls()),
+            turns: Turns::new(self.clock),
+            describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
+            ..self.clone()
+        }
+    }
 }

@@ -8,17 +8,22 @@ use std::time::Duration;
 use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::balancer::Status;
-use caudal_broker_node::{Acks, ShardStats};
+use caudal_broker_node::{Acks, Batch, ShardStats};
 use caudal_broker_runtime::mail::handle::{Handle, Pending, Submission, Submissions};
 use caudal_broker_runtime::mail::outcomes::Outcomes;
 use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::{GroupReply, GroupRequest, TransactionRequest};
 
 use crate::access::check::Allowed;
-use crate::records::batches::Admitted;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Shards(Handle);
+
+/// A batch whose sender may write it.
+pub(crate) struct Admitted {
+    pub batch: Batch,
+    pub(crate) allowed: Allowed,
+}
 
 /// Admitted batches that will be sent together, by shard.
 #[derive(Default)]

@@ -1,10 +1,12 @@
 //! Checks rights. Only this file can make an [`Allowed`], and every call that changes something on a shard takes one.
 
+use std::sync::Arc;
+
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, ResourceType, Right};
 use caudal_broker_runtime::net::tls::Mode;
-use caudal_broker_state::{AUDIT_TOPIC, Access, User};
+use caudal_broker_state::{AUDIT_TOPIC, Access, User, transactional_id};
 
 use super::Security;
 use super::caller::{Caller, Identity};
@@ -213,12 +215,18 @@ impl RequestContext {
         let caller = Caller { identity: Identity::Broker, ..Caller::NOBODY };
         RequestContext { caller, forwarding: ForwardHeaders::default(), ..self.clone() }
     }
+
+    pub(crate) fn on_transactional_id(
+        &self,
+        operation: Operation,
+        id: &str,
+    ) -> Result<(Allowed, Arc<str>), Refusal> {
+        Ok((self.check(Right::transactional_id(operation, id))?, transactional_id(id)?))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use caudal_broker_base::rights::UserId;
     use caudal_broker_node::demotion::Assessment;
 

@@ -27,6 +27,7 @@ use super::quotas::CountedConnection;
 use crate::RequestContext;
 use crate::access::headers::{CALLER, ForwardHeaders};
 use crate::budget::slots::Origin;
+use crate::budget::{Progress, RequestSlot};
 use crate::errors::invalid;
 
 /// What the broker knows about one connection.
@@ -86,6 +87,19 @@ impl RequestContext {
     /// For a stream, which must end with its caller's login; `None` if the caller is no user.
     pub fn stream_login(&self) -> Option<StreamLogin> {
         self.caller.login().map(|login| StreamLogin::new(&self.security, login))
+    }
+
+    /// Takes a slot for the next request of a connection.
+    ///
+    /// # Errors
+    /// `Throttled`: the client or the shard has too many requests.
+    pub fn take_slot(&self, client: &ClientConnection) -> Result<RequestSlot, Refusal> {
+        self.slots.take(&client.origin)
+    }
+
+    /// Closes the connection if the client stops sending a request, or stops reading a response.
+    pub fn watch_progress(&self, client: &ClientConnection) -> Arc<Progress> {
+        self.slots.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
     }
 }
 

@@ -19,9 +19,9 @@ use crate::RequestContext;
 use crate::access::check::Allowed;
 use crate::access::random;
 use crate::cluster::control;
+use crate::context::about::SaslPlaintext;
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{PASSWORD_BYTES_MAX, SALT_BYTES};
-use crate::server::SaslPlaintext;
 
 impl RequestContext {
     /// All users and rules.

@@ -29,28 +29,14 @@ pub use self::slots::RequestSlot;
 pub use self::steps::Next;
 pub use self::turns::{Steps, Turns};
 use crate::RequestContext;
-use crate::access::ClientConnection;
 
 pub(crate) const ABOVE_QUOTA: Refusal =
     Refusal::Throttled { limit: "the memory for requests that exceed their user's quota" };
 
 impl RequestContext {
-    /// Takes a slot for the next request of a connection.
-    ///
-    /// # Errors
-    /// `Throttled`: the client or the shard has too many requests.
-    pub fn take_slot(&self, client: &ClientConnection) -> Result<RequestSlot, Refusal> {
-        self.slots.take(&client.origin)
-    }
-
     /// The slot that [`RequestContext::begin_request`] has taken.
     pub fn slot(&self) -> Option<&Arc<RequestSlot>> {
         self.slot.as_ref()
-    }
-
-    /// Closes the connection if the client stops sending a request, or stops reading a response.
-    pub fn watch_progress(&self, client: &ClientConnection) -> Arc<Progress> {
-        self.slots.stalls.watch(Arc::clone(&client.outstanding), Arc::clone(&client.closer))
     }
 
     pub fn sizing(&self) -> Sizing {
@@ -78,7 +64,7 @@ impl RequestContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Refusal> {
-        self.inflating.run(self.caller.address, work).await
+        self.inflating.run(self.address(), work).await
     }
 
     /// Runs a request on the shard's thread, except for the steps that `next` marks as slow.
@@ -89,6 +75,6 @@ impl RequestContext {
     where
         F: Future<Output: Send + 'static> + Send + Unpin + 'static,
     {
-        steps::carry_out(request, next, self.caller.address, &self.inflating).await
+        steps::carry_out(request, next, self.address(), &self.inflating).await
     }
 }

@@ -59,7 +59,7 @@ impl RequestContext {
     /// Ends a step of a long request: other clients may be served before the next one.
     pub async fn end_step(&self) {
         // Boxed: most requests never rest, and idle streams would have room for it.
-        Box::pin(self.turns.clone().next(self.caller.address)).await;
+        Box::pin(self.turns.clone().next(self.address())).await;
     }
 
     /// For a request that may have many items.

@@ -27,11 +27,6 @@ use crate::RequestContext;
 use crate::topics::locate;
 
 impl RequestContext {
-    /// All brokers, including those that are down.
-    pub fn brokers(&self) -> Vec<Member> {
-        self.views.catalog().members().cloned().collect()
-    }
-
     pub fn describe_kafka_settings(&self) -> v1::DescribeKafkaSettingsResponse {
         v1::DescribeKafkaSettingsResponse {
             settings: self.about.kafka_settings.clone().into_iter().collect(),
@@ -46,11 +41,6 @@ impl RequestContext {
 
     pub fn rack(&self, node: NodeId) -> Option<String> {
         self.views.catalog().member(node)?.rack.clone()
-    }
-
-    /// Whether this broker is in contact with another one.
-    pub fn is_up(&self, node: NodeId) -> bool {
-        self.views.is_up(node)
     }
 
     /// Whether this broker is isolated or has withdrawn, so that clients should use the others.

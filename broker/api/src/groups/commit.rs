@@ -14,6 +14,7 @@ use crate::RequestContext;
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
+use crate::topics::messages;
 
 impl RequestContext {
     /// Commits offsets for a member, or for a group without members if `member` is `None`. Returns the offsets that were refused,
@@ -87,7 +88,7 @@ impl RequestContext {
         let refused = ends::check(self, &valid).await;
         valid.retain(|new| !refused.contains_key(&new.partition));
         errors.extend(refused.into_iter().map(|(id, error)| {
-            let (topic_id, topic) = responses::topic(&self.views, id.topic);
+            let (topic_id, topic) = messages::topic(&self.views, id.topic);
             v1::OffsetError { topic_id, topic, partition: id.partition, error: Some(error) }
         }));
         Ok((valid, errors))

@@ -1,14 +1,14 @@
 //! Finds the coordinator of a group: the broker that leads the partition which holds the group.
 
-use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{GroupDescription, GroupReply, GroupRequest, GroupSummary, classic_consumers};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1::PartitionError;
 
 use crate::RequestContext;
-use crate::errors::{Failed, mismatched_reply, shown};
+use crate::errors::{mismatched_reply, shown};
+use crate::topics::coordinators::partitions;
 use crate::topics::locate;
 
 /// Checks a group's name.
@@ -20,12 +20,6 @@ pub fn group(name: &str) -> Result<GroupName, Refusal> {
         let group = shown(name);
         GroupRefusal::InvalidName { group, why: error.to_string() }.into()
     })
-}
-
-/// All partitions that hold groups; none until the cluster has created them.
-pub(crate) fn partitions(views: &Views) -> Vec<PartitionId> {
-    let topic = views.topic_by_id(TopicId::GROUPS);
-    topic.iter().flat_map(|topic| topic.placements()).map(|(id, _)| id).collect()
 }
 
 /// The partition that holds a group. The number of such partitions never changes, so neither does this one.
@@ -74,18 +68,6 @@ fn change(request: &GroupRequest) -> Option<&'static str> {
         GroupRequest::DeleteOffsets { validate_only: false, .. } => Some("deleted offsets of"),
         _ => None,
     }
-}
-
-/// The error which says that a list lacks the `items` of one coordinator partition.
-pub(crate) fn missing(
-    context: &RequestContext,
-    items: &str,
-    home: PartitionId,
-    failed: &Failed,
-) -> PartitionError {
-    let error = context.leader_error(home, failed);
-    let message = format!("the {items} of __groups:{} are missing: {}", home.partition, error.message);
-    PartitionError { message, ..error }
 }
 
 /// The groups of a partition that the caller may see.

@@ -15,6 +15,7 @@ use super::{coordinator, responses};
 use crate::RequestContext;
 use crate::errors::Failed;
 use crate::records::cluster_offsets::{self, FoundOffset};
+use crate::topics::messages;
 
 impl RequestContext {
     /// The members of a group, their partitions, and the lag of each partition.
@@ -50,7 +51,7 @@ pub(super) async fn describe(
     let held = holders(&group);
     let now_ms = context.clock.now().wall_ms;
     let partitions = read.iter().zip(found).map(|((id, committed), found)| {
-        let (topic_id, topic) = responses::topic(&context.views, id.topic);
+        let (topic_id, topic) = messages::topic(&context.views, id.topic);
         let told = v1::PartitionLag {
             topic_id,
             topic,

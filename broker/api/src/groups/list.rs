@@ -9,6 +9,7 @@ use crate::RequestContext;
 use crate::errors::{Refusal, check_count};
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::remote::{Leaders, Policy};
+use crate::topics::coordinators;
 
 impl RequestContext {
     /// All groups; or, if the request names partitions that hold groups, those of the ones that this broker leads.
@@ -20,7 +21,7 @@ impl RequestContext {
         if !asked.coordinators.is_empty() {
             return Ok(here(self, asked.coordinators).await);
         }
-        let homes = coordinator::partitions(&self.views);
+        let homes = coordinators::partitions(&self.views);
         if homes.is_empty() {
             return Err(Refusal::LeaderNotReady);
         }
@@ -42,7 +43,7 @@ async fn here(context: &RequestContext, coordinators: Vec<i32>) -> v1::ListGroup
             Ok(groups) => {
                 told.groups.extend(groups.iter().map(|group| responses::summary(group, context.node())))
             }
-            Err(refusal) => told.errors.push(coordinator::missing(context, "groups", home, &refusal.into())),
+            Err(refusal) => told.errors.push(coordinators::missing(context, "groups", home, &refusal.into())),
         }
     }
     told
@@ -59,6 +60,6 @@ async fn at_coordinator(context: &RequestContext, home: PartitionId) -> v1::List
     let leaders = Leaders { context, partitions: &[home], policy: Policy::QUERY, send, error };
     leaders.all().await.remove(0).unwrap_or_else(|failed| v1::ListGroupsResponse {
         groups: Vec::new(),
-        errors: vec![coordinator::missing(context, "groups", home, &failed)],
+        errors: vec![coordinators::missing(context, "groups", home, &failed)],
     })
 }

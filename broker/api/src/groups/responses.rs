@@ -1,9 +1,6 @@
 //! Writes the coordinator's answers as gRPC messages.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{
@@ -12,25 +9,7 @@ use caudal_broker_state::{
 use caudal_proto::v1;
 
 use crate::errors::reasons::partition_error;
-use crate::topics::locate;
-
-/// A topic's id and name; the name is empty if this broker does not know the topic.
-pub(super) fn topic(views: &Views, id: TopicId) -> (Bytes, String) {
-    (locate::topic_id(id), views.topic_by_id(id).map_or(String::new(), |topic| topic.name.to_string()))
-}
-
-/// Partitions by topic.
-pub(crate) fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPartitions> {
-    let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-    for id in ids {
-        topics.entry(id.topic).or_default().push(id.partition);
-    }
-    let named = topics.into_iter().map(|(id, partitions)| {
-        let (topic_id, topic) = topic(views, id);
-        v1::TopicPartitions { topic_id, topic, partitions }
-    });
-    named.collect()
-}
+use crate::topics::messages::{partitions, topic};
 
 /// Committed offsets, without the negative ones.
 pub(super) fn committed(

@@ -12,12 +12,13 @@ use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::seek_group_request::To;
 use caudal_proto::{methods, v1};
 
-use super::{coordinator, requests, responses};
+use super::{coordinator, requests};
 use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
 use crate::records::{PartitionHandle, cluster_offsets};
+use crate::topics::messages;
 
 /// Committed offsets, by partition.
 type Committed = BTreeMap<PartitionId, i64>;
@@ -46,7 +47,7 @@ impl RequestContext {
         let local = places.iter().filter_map(|(id, _)| self.views.partition(*id)).map(PartitionHandle);
         self.wait_for_acknowledged(local.collect::<Vec<_>>()).await;
         for ((id, _), found) in places.iter().zip(cluster_offsets::find(self, &places).await) {
-            let (topic_id, topic) = responses::topic(&self.views, id.topic);
+            let (topic_id, topic) = messages::topic(&self.views, id.topic);
             let found = found
                 .map_err(|error| Failed::Partition(Box::new(error), format!("{topic}:{}", id.partition)))?;
             let wanted =

@@ -16,6 +16,7 @@ use super::{coordinator, describe};
 use crate::RequestContext;
 use crate::limits::{GROUP_LOOK_MS, GROUP_LOOK_PARTITIONS_MAX, GROUPS_LOOKED_AT_MAX};
 use crate::records::cluster_offsets;
+use crate::topics::coordinators;
 
 /// Repeats the survey until the future is dropped.
 pub(crate) async fn run(context: RequestContext) {
@@ -31,7 +32,7 @@ pub(crate) async fn run(context: RequestContext) {
 /// One survey. Brokers that do not answer are left out.
 async fn look(context: &RequestContext) -> GroupsLook {
     let mut all: Vec<(PartitionId, GroupSummary)> = Vec::new();
-    for home in coordinator::partitions(&context.views) {
+    for home in coordinators::partitions(&context.views) {
         if context.views.leader(home).0 == context.views.node() {
             let groups = coordinator::list(context, home).await.unwrap_or_default();
             all.extend(groups.into_iter().map(|group| (home, group)));

@@ -9,6 +9,7 @@ use super::{coordinator, ends, requests, responses};
 use crate::RequestContext;
 use crate::errors::{Failed, check_count, invalid};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
+use crate::topics::messages;
 use crate::transactions::TransactionalCommit;
 
 impl RequestContext {
@@ -31,7 +32,7 @@ impl RequestContext {
         let offsets = request.offsets.iter().map(|offset| requests::offset(self, offset));
         let offsets = offsets.collect::<Result<Vec<_>, _>>()?;
         if let Some((partition, error)) = ends::check(self, &offsets).await.pop_first() {
-            let (_, topic) = responses::topic(&self.views, partition.topic);
+            let (_, topic) = messages::topic(&self.views, partition.topic);
             return Err(Failed::Partition(Box::new(error), format!("{topic}:{}", partition.partition)));
         }
         let member = (!request.member_id.is_empty())
@@ -53,7 +54,7 @@ impl RequestContext {
         let stable = self.stable_offsets(&group, requests::partitions(self, &request.topics)?).await?;
         Ok(v1::FetchStableOffsetsResponse {
             offsets: responses::committed(&self.views, &stable.offsets),
-            pending: responses::partitions(&self.views, &stable.pending),
+            pending: messages::partitions(&self.views, &stable.pending),
         })
     }
 }

@@ -21,7 +21,7 @@ use super::owner::{mark_if_blocked, push_host};
 use super::positions::{end_of, partitions_of};
 use super::redrive::progress_id;
 use crate::errors::{Failed, mismatched_reply};
-use crate::groups::coordinator;
+use crate::topics::coordinators;
 use crate::topics::topic_id_bytes;
 use crate::{Boxed, RequestContext};
 
@@ -78,7 +78,7 @@ impl RequestContext {
         Box::pin(async move {
             let _turn = self.describing.take(self.caller.address).await;
             let mut listing = JoinSet::new();
-            for home in coordinator::partitions(&self.views) {
+            for home in coordinators::partitions(&self.views) {
                 let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
                 listing.spawn(async move {
                     (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await)
@@ -123,7 +123,7 @@ impl RequestContext {
         if self.views.catalog().level_in_use() < QUEUES_LEVEL {
             return Vec::new();
         }
-        let all = coordinator::partitions(&self.views).into_iter();
+        let all = coordinators::partitions(&self.views).into_iter();
         all.filter(|home| self.views.leader(*home).0 == self.views.node())
             .map(|home| home.partition)
             .collect()

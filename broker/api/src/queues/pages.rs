@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::limits::DESCRIBE_WAIT;
 use crate::errors::Failed;
-use crate::groups::coordinator;
+use crate::topics::coordinators;
 use crate::{Boxed, RequestContext};
 
 impl RequestContext {
@@ -29,7 +29,7 @@ impl RequestContext {
             let _turn = self.describing.take(self.caller.address).await;
             // The coordinators that may have more for this page, each with the last name that it has returned.
             let mut cursors = Vec::new();
-            for home in coordinator::partitions(&self.views) {
+            for home in coordinators::partitions(&self.views) {
                 cursors.push((home.partition, selection.after.clone()));
             }
             if cursors.is_empty() {

@@ -13,14 +13,8 @@ use caudal_broker_base::rights::Operation;
 
 use super::append::Transaction;
 use super::corrections::Corrections;
-use crate::access::check::Allowed;
+use crate::shards::Admitted;
 use crate::{RequestContext, limits};
-
-/// A batch whose sender may write it.
-pub(crate) struct Admitted {
-    pub batch: Batch,
-    pub(crate) allowed: Allowed,
-}
 
 /// Checks a batch as far as that needs no partition's state, and compresses it as its topic wants. Without `corrections`, a
 /// largest timestamp that is too small is an error.

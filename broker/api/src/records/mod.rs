@@ -46,5 +46,4 @@ pub use self::read_ahead::ReadAhead;
 pub use self::reading::Readable;
 pub use self::stream::{FinishedRead, StreamRead};
 pub use self::waiter::Waiter;
-pub use crate::relay::split::{SplitWrite, Written, any_partition};
 pub use crate::topics::locate::epoch as leader_epoch;

@@ -1,11 +1,14 @@
 //! A partition as listeners see it.
 
 use super::batches;
+use crate::RequestContext;
 use crate::topics::locate;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::views::partition_view::PartitionView;
+use caudal_broker_state::Topic;
+use caudal_proto::v1;
 use std::sync::Arc;
 
 /// This broker's replica of a partition; cheap to clone. Reads and writes check the caller's permission each time.
@@ -73,5 +76,24 @@ impl PartitionHandle {
     /// The topic allows no batch of this size.
     pub fn check_size(&self, bytes: usize) -> Result<(), Refusal> {
         batches::fits(&self.0, bytes)
+    }
+}
+
+impl RequestContext {
+    /// This broker's replica of a partition.
+    ///
+    /// # Errors
+    /// The partition does not exist, or has no open replica here.
+    pub fn partition_of(&self, topic: &Topic, number: i32) -> Result<PartitionHandle, Refusal> {
+        locate::view(&self.views, locate::partition(topic, Some(number))?).map(PartitionHandle)
+    }
+
+    /// The same for a topic as gRPC requests name it.
+    pub fn partition(
+        &self,
+        topic: Option<&v1::TopicRef>,
+        number: Option<i32>,
+    ) -> Result<PartitionHandle, Refusal> {
+        locate::locate(self, topic, number).map(PartitionHandle)
     }
 }

@@ -18,6 +18,7 @@ use caudal_proto::{methods, v1};
 use tokio::time::timeout;
 
 use self::items::{Until, relay};
+pub use self::split::{SplitWrite, Written, any_partition};
 use crate::access::Needs;
 use crate::errors::{check_count, invalid};
 use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};

@@ -16,7 +16,6 @@ use caudal_proto::v1;
 
 use crate::RequestContext;
 use crate::errors::{invalid, shown};
-use crate::records::PartitionHandle;
 
 /// Checks the name of a topic that a client may use.
 pub(crate) fn topic_name(name: &str) -> Result<TopicName, Refusal> {
@@ -107,27 +106,6 @@ impl RequestContext {
     /// The id for a name, to say which partitions a group member has. Not to be shown to the caller.
     pub fn topic_id(&self, name: &str) -> Option<TopicId> {
         self.views.topic_by_name(name).map(|topic| topic.id)
-    }
-
-    pub fn is_deleted(&self, id: TopicId) -> bool {
-        self.views.catalog().is_deleted(id)
-    }
-
-    /// This broker's replica of a partition.
-    ///
-    /// # Errors
-    /// The partition does not exist, or has no open replica here.
-    pub fn partition_of(&self, topic: &Topic, number: i32) -> Result<PartitionHandle, Refusal> {
-        view(&self.views, partition(topic, Some(number))?).map(PartitionHandle)
-    }
-
-    /// The same for a topic as gRPC requests name it.
-    pub fn partition(
-        &self,
-        topic: Option<&v1::TopicRef>,
-        number: Option<i32>,
-    ) -> Result<PartitionHandle, Refusal> {
-        locate(self, topic, number).map(PartitionHandle)
     }
 }
 

@@ -1,8 +1,10 @@
 //! Finds, describes and changes topics. A topic is found only for a caller with the permission that its request needs.
 
+pub(crate) mod coordinators;
 mod describe;
 mod expected_id;
 pub(crate) mod locate;
+pub(crate) mod messages;
 mod metadata;
 mod missing;
 

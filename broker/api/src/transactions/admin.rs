@@ -11,8 +11,8 @@ use caudal_broker_state::{
 
 use crate::RequestContext;
 use crate::errors::mismatched_reply;
-use crate::groups::coordinator::partitions;
 use crate::records::PartitionHandle;
+use crate::topics::coordinators::partitions;
 use crate::topics::locate;
 
 impl RequestContext {

@@ -9,7 +9,7 @@ use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{
     Commit, CommittedOffset, GroupReply, GroupRequest, OffsetCommit, Producer, TRANSACTIONS_LEVEL,
-    TransactionReply, TransactionRequest, transactional_id,
+    TransactionReply, TransactionRequest,
 };
 use caudal_proto::name::GroupName;
 
@@ -184,14 +184,6 @@ impl RequestContext {
         offsets.retain(|(id, _)| self.shows_topic_id(id.topic));
         pending.retain(|id| self.shows_topic_id(id.topic));
         Ok(StableOffsets { offsets, pending })
-    }
-
-    pub(crate) fn on_transactional_id(
-        &self,
-        operation: Operation,
-        id: &str,
-    ) -> Result<(Allowed, Arc<str>), Refusal> {
-        Ok((self.check(Right::transactional_id(operation, id))?, transactional_id(id)?))
     }
 
     fn coordinator_partition(&self, name: &str) -> Result<PartitionId, Refusal> {

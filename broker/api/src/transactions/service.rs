@@ -8,8 +8,9 @@ use caudal_proto::{methods, v1};
 
 use crate::RequestContext;
 use crate::errors::Failed;
-use crate::groups::{coordinator, responses};
 use crate::remote::{Leaders, Policy};
+use crate::topics::coordinators;
+use crate::topics::messages;
 
 impl RequestContext {
     /// The transactional ids of all coordinators that the caller may describe, and which coordinators did not respond.
@@ -23,7 +24,7 @@ impl RequestContext {
         if request.local_only {
             return self.list_here(request).await;
         }
-        let partitions = &coordinator::partitions(&self.views);
+        let partitions = &coordinators::partitions(&self.views);
         if partitions.is_empty() {
             return Err(Refusal::LeaderNotReady);
         }
@@ -45,7 +46,7 @@ impl RequestContext {
         for (listed, home) in leaders.all().await.into_iter().zip(partitions) {
             match listed {
                 Ok(listed) => all.transactions.extend(listed),
-                Err(failed) => all.errors.push(coordinator::missing(self, "transactions", *home, &failed)),
+                Err(failed) => all.errors.push(coordinators::missing(self, "transactions", *home, &failed)),
             }
         }
         all.transactions.sort_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
@@ -114,7 +115,7 @@ impl RequestContext {
             timeout_ms: described.timeout_ms,
             started_ms: described.started_ms,
             coordinator: self.node(),
-            partitions: responses::partitions(&self.views, &described.participants),
+            partitions: messages::partitions(&self.views, &described.participants),
         }
     }
 }

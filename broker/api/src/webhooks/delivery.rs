@@ -20,7 +20,7 @@ use crate::limits::{
     ORDINARY_REQUEST_BYTES, SHORT_MESSAGE_BYTES, WEBHOOK_INLINE_BYTES_MAX, WEBHOOK_TEXT_BYTES_MAX,
     WEBHOOK_UNVERIFIED_DIVISOR,
 };
-use crate::records::SplitWrite;
+use crate::relay::SplitWrite;
 use crate::topics::topic_ref;
 use crate::{Boxed, RequestContext};
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{SplitWrite, Written};
+use caudal_broker_api::relay::{SplitWrite, Written};
 use caudal_broker_api::topics::Topic;
 
 use crate::entries;

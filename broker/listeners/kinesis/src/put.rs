@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{SplitWrite, Written};
+use caudal_broker_api::relay::{SplitWrite, Written};
 
 use crate::entries::Entries;
 use crate::error::{Error, Kind, Result};

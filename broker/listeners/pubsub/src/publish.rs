@@ -6,7 +6,7 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::limits::RELAY_MS;
-use caudal_broker_api::records::{SplitWrite, Written, any_partition};
+use caudal_broker_api::relay::{SplitWrite, Written, any_partition};
 use caudal_broker_api::topics::Topic;
 use caudal_proto::partitioner;
 use tonic::Status;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, invalid, partition_error};
-use caudal_broker_api::records::{SplitWrite, Written, any_partition};
+use caudal_broker_api::relay::{SplitWrite, Written, any_partition};
 use caudal_broker_api::schemas::TopicWriters;
 use caudal_broker_api::topics::{Topic, partition_id, topic_ref};
 use caudal_proto::delay::check_forwarded;
