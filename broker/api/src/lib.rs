@@ -46,6 +46,7 @@ mod remote;
 mod schema_log;
 pub mod schemas;
 pub mod server;
+mod services;
 mod shards;
 mod statistics;
 pub mod topics;

@@ -1,4 +1,4 @@
-//! For the code that starts a broker: builds the handles from the broker's parts, and runs the tasks that no request starts.
+//! For the code that starts a broker: builds the handles from the broker's parts, and starts the background services.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,37 +16,32 @@ use caudal_broker_runtime::net::tls::Tls;
 use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{Budgets, LEVEL, RegistrySettings, TopicDefaults};
-use tokio::task::JoinSet;
 
 use crate::RequestContext;
 use crate::access::Security;
 use crate::access::caller::Caller;
 use crate::access::headers::ForwardHeaders;
 pub use crate::access::oidc::{KeySet, Provider};
-pub use crate::access::run as audit;
 use crate::budget::clients::Clients;
 use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
 use crate::budget::usage;
-use crate::cluster::levels;
 pub use crate::cluster::members::newcomers;
 pub use crate::context::about::{About, SaslPlaintext};
 use crate::groups::ends::Ends;
-use crate::groups::survey;
 use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
-use crate::queues::{dead_letters, forward};
 use crate::records::rejections::RejectionLog;
 use crate::records::validation::Validating;
-use crate::remote::{Connections, outages};
-use crate::schemas::{follower, remote_export};
+use crate::remote::Connections;
+pub use crate::services::{audit, maintain};
 use crate::shards::Shards;
-use crate::statistics::sampler::{self, Statistics};
-use crate::webhooks::{self, Webhooks};
+use crate::statistics::sampler::Statistics;
+use crate::webhooks::Webhooks;
 
 static BUILD: OnceLock<String> = OnceLock::new();
 
@@ -125,27 +120,6 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         forwarding: ForwardHeaders::default(),
     };
     (0..).zip(&meters.shards).map(context).collect()
-}
-
-/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
-/// letters, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
-/// webhooks.
-pub fn maintain(context: &RequestContext) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    let slots = Arc::clone(&context.slots);
-    tasks.spawn(async move { slots.stalls.run().await });
-    if context.shard == ShardId(0) {
-        tasks.spawn(outages::watch(context.clone()));
-        tasks.spawn(webhooks::watch(context.clone()));
-        tasks.spawn(levels::report_activations(context.clone()));
-        tasks.spawn(follower::run(context.as_broker()));
-        tasks.spawn(remote_export::run(context.as_broker()));
-        tasks.spawn(survey::run(context.as_broker()));
-        tasks.spawn(dead_letters::run(context.as_broker()));
-        tasks.spawn(forward::run(context.as_broker()));
-        tasks.spawn(sampler::run(context.as_broker()));
-    }
-    tasks
 }
 
 /// A handle with the broker's own permissions, for a listener's background work.

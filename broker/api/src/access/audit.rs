@@ -40,7 +40,7 @@ struct Event {
 
 /// An event, and how often it happened.
 #[derive(Debug, Serialize)]
-pub(super) struct Counted {
+pub(crate) struct Counted {
     pub(super) time_ms: i64,
     #[serde(flatten)]
     event: Event,
@@ -48,7 +48,7 @@ pub(super) struct Counted {
 }
 
 #[derive(Default)]
-pub(super) struct Audit(Mutex<Events>);
+pub(crate) struct Audit(Mutex<Events>);
 
 #[derive(Default)]
 struct Events {
@@ -87,7 +87,7 @@ impl Audit {
     }
 
     /// Takes the events that wait, with the repeats of those that have been folded for long enough, or of `all`.
-    pub(super) fn take(&self, now: Now, all: bool) -> VecDeque<Counted> {
+    pub(crate) fn take(&self, now: Now, all: bool) -> VecDeque<Counted> {
         let events = &mut *self.0.lock();
         let mut taken = std::mem::take(&mut events.waiting);
         let mut add = |event, count| {

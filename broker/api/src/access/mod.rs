@@ -7,8 +7,7 @@
 //! * Nothing is remembered of a decision: each batch and each request is checked against the newest catalog.
 //! * Without a cluster key every check passes after one comparison.
 
-mod audit;
-mod audit_topic;
+pub(crate) mod audit;
 pub(crate) mod caller;
 pub(crate) mod check;
 mod connection;
@@ -40,7 +39,6 @@ pub use caudal_broker_base::rights::{Operation, ResourceType, Right};
 pub use caudal_broker_config::{PushDestination, PushHost};
 use caudal_broker_config::{SubjectFormat, UserRules};
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_runtime::views::Views;
 pub use caudal_broker_state::{Access, EVERY, NewCredential, Quota, Rule, User};
@@ -57,7 +55,6 @@ pub use self::rules::{host as parse_host, message as rule_message, parse as pars
 pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
 pub use self::subjects::Name as SubjectName;
-use crate::RequestContext;
 use crate::budget::permits::Permits;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
 use crate::webhooks::Webhooks;
@@ -82,7 +79,7 @@ pub(crate) struct Security {
     deriving: Permits,
     usages: quotas::Usages,
     tolerated: tolerated::Tolerated,
-    audit: audit::Audit,
+    pub(crate) audit: audit::Audit,
     /// Signals that users or rules have changed.
     changed: watch::Sender<()>,
 }
@@ -126,7 +123,7 @@ impl Security {
     }
 
     /// Ends logins and connections whose time is over.
-    async fn watch(&self) {
+    pub(crate) async fn watch(&self) {
         let mut known = Arc::clone(self.views.catalog().access());
         loop {
             sleep(Duration::from_millis(ACCESS_TICK_MS)).await;
@@ -138,35 +135,6 @@ impl Security {
             }
         }
     }
-}
-
-/// Does what no request asks for, on one shard, until the broker stops.
-pub async fn run(context: RequestContext) {
-    if context.security.mode == Mode::Open {
-        tokio::select! {
-            () = warn_of_users(&context.views) => {}
-            () = context.life.reached(Phase::Stopping) => {}
-        }
-    } else {
-        tokio::select! {
-            () = context.security.watch() => {}
-            () = audit_topic::write(context.as_broker()) => {}
-        }
-    }
-}
-
-/// Security was turned off, or the first user was created while this broker ran without a key.
-async fn warn_of_users(views: &Views) {
-    let mut changes = views.changes();
-    while views.catalog().access().users().next().is_none() {
-        if changes.changed().await.is_err() {
-            return;
-        }
-    }
-    tracing::warn!(
-        "this cluster has users, but this broker has no cluster key, so it requires no login and checks no permission: \
-         to secure it, set CAUDAL_CLUSTER_KEY or pass --set security.key=FILE, without security.disabled"
-    );
 }
 
 /// Bytes that nobody can guess.

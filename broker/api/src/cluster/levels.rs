@@ -3,12 +3,11 @@
 use std::future::ready;
 use std::time::Duration;
 
-use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::balancer::limits::STABLE_MS;
 use caudal_broker_state::{
-    AUDIT_TOPIC, BALANCER_LEVEL, BalancerRequest, GroupReply, GroupRequest, LEVEL, Member, Reply, Request,
-    Topic,
+    BALANCER_LEVEL, BalancerRequest, GroupReply, GroupRequest, LEVEL, Member, Reply, Request,
 };
 use caudal_display::duration::show_duration;
 use caudal_proto::{methods, v1};
@@ -19,31 +18,6 @@ use crate::RequestContext;
 use crate::access::check::Allowed;
 use crate::errors::Failed;
 use crate::limits::{LEVEL_CHECK_MS, LEVEL_WAIT_MS};
-
-/// Logs and audits every activation on the controller, including those that a request causes implicitly.
-pub(crate) async fn report_activations(context: RequestContext) {
-    let (mut changes, mut known) = (context.views.changes(), None);
-    // This task may start after the election, and the next change may be an activation: note the current level first.
-    changes.mark_changed();
-    while changes.changed().await.is_ok() {
-        let catalog = context.views.catalog();
-        // A new cluster activates its level once its founders have announced theirs, before it has topics or users.
-        let is_own =
-            |topic: &Topic| topic.is_control() || topic.id == TopicId::GROUPS || *topic.name == *AUDIT_TOPIC;
-        let is_used =
-            catalog.topics().any(|topic| !is_own(topic)) || catalog.access().users().next().is_some();
-        let level = (is_used && context.views.leads_control()).then(|| catalog.level_in_use());
-        if let (Some(before), Some(level)) = (std::mem::replace(&mut known, level), level)
-            && level > before
-        {
-            let what = format!(
-                "the cluster now uses format level {level}, and cannot be rolled back to a release without it"
-            );
-            tracing::warn!("{what}");
-            context.security.audit_own_change(what);
-        }
-    }
-}
 
 impl RequestContext {
     /// Activates the newest format level of this release, and waits until the live brokers use it.

@@ -5,7 +5,7 @@ pub mod balancer;
 pub(crate) mod control;
 mod demotions;
 mod describe;
-pub(crate) mod levels;
+mod levels;
 mod lost_offsets;
 pub(crate) mod members;
 mod move_rate;

@@ -93,7 +93,7 @@ fn with_lag(told: v1::PartitionLag, found: FoundOffset, now_ms: i64) -> v1::Part
 }
 
 /// Every partition that the group reads or has committed, with its committed offset.
-pub(super) fn read_by(group: &GroupDescription) -> BTreeMap<PartitionId, Option<&CommittedOffset>> {
+pub(crate) fn read_by(group: &GroupDescription) -> BTreeMap<PartitionId, Option<&CommittedOffset>> {
     let of_members = group.members.iter().flat_map(|member| member.assigned.iter().chain(&member.releasing));
     let mut all: BTreeMap<PartitionId, Option<&CommittedOffset>> =
         of_members.chain(&group.unassigned).map(|id| (*id, None)).collect();
@@ -102,7 +102,7 @@ pub(super) fn read_by(group: &GroupDescription) -> BTreeMap<PartitionId, Option<
 }
 
 /// The oldest record that is not committed; the first record if nothing is.
-pub(super) fn oldest(committed: Option<&CommittedOffset>) -> At {
+pub(crate) fn oldest(committed: Option<&CommittedOffset>) -> At {
     At::Offset(committed.map_or(0, |committed| committed.offset.0))
 }
 

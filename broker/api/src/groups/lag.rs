@@ -5,11 +5,11 @@ use caudal_proto::v1::ListOffsetsResult;
 
 /// The uncommitted records of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Lag {
+pub(crate) struct Lag {
     /// Records.
-    pub(super) records: i64,
+    pub(crate) records: i64,
     /// The age of the oldest one, in ms.
-    pub(super) ms: i64,
+    pub(crate) ms: i64,
 }
 
 impl Lag {
@@ -18,7 +18,7 @@ impl Lag {
     /// at first.
     ///
     /// Records that retention has removed are not counted, and neither are skipped offsets.
-    pub(super) fn of(committed: Option<i64>, found: &ListOffsetsResult, now_ms: i64) -> Lag {
+    pub(crate) fn of(committed: Option<i64>, found: &ListOffsetsResult, now_ms: i64) -> Lag {
         let uncommitted = next_offset(committed, found)..found.high_watermark;
         let records = count_records(&found.sparse(), std::iter::once(uncommitted));
         Lag { records, ms: if records > 0 { (now_ms - found.append_time_ms).max(0) } else { 0 } }

@@ -9,10 +9,10 @@ mod commit;
 mod conversion;
 pub(crate) mod coordinator;
 mod delete;
-mod describe;
+pub(crate) mod describe;
 pub(crate) mod ends;
 mod explain;
-mod lag;
+pub(crate) mod lag;
 mod list;
 mod membership;
 mod offsets;
@@ -21,7 +21,6 @@ mod requests;
 pub(crate) mod responses;
 mod seek;
 mod subscribing;
-pub(crate) mod survey;
 mod transactional;
 
 pub use caudal_broker_state::{

@@ -71,7 +71,7 @@ impl Chunk {
 pub(super) type Key = (bool, Partition, i64);
 
 #[derive(Default)]
-pub(super) struct Cache(Mutex<Cached>);
+pub(crate) struct Cache(Mutex<Cached>);
 
 #[derive(Default)]
 struct Cached {
@@ -97,7 +97,7 @@ impl Cache {
         }
     }
 
-    pub(super) fn evict(&self, now_ms: u64, sizing: Sizing) {
+    pub(crate) fn evict(&self, now_ms: u64, sizing: Sizing) {
         let bytes_max = sizing.bytes(Share::QUEUE_CACHE).min(CACHE_BYTES_MAX);
         let Cached { chunks, order, bytes } = &mut *self.0.lock();
         while let Some((_, key)) = order.pop_front_if(|it| it.0 + CACHE_MS < now_ms || *bytes > bytes_max) {

@@ -148,7 +148,7 @@ impl RequestContext {
     }
 
     /// For a handle of the broker itself.
-    pub(super) async fn coordinate_here(&self, mut request: Request) -> Result<Response, Refusal> {
+    pub(crate) async fn coordinate_here(&self, mut request: Request) -> Result<Response, Refusal> {
         let (allowed, home) = (self.check(Right::cluster(Operation::ClusterAction))?, self.home(&request)?);
         if self.views.partition(home).is_none() {
             return Err(Refusal::LeaderNotReady);

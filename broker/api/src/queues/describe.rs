@@ -119,7 +119,7 @@ impl RequestContext {
     }
 
     /// The coordinator partitions that this broker leads and that may have queues.
-    pub(super) fn local_homes(&self) -> Vec<i32> {
+    pub(crate) fn local_homes(&self) -> Vec<i32> {
         if self.views.catalog().level_in_use() < QUEUES_LEVEL {
             return Vec::new();
         }
@@ -129,7 +129,7 @@ impl RequestContext {
             .collect()
     }
 
-    pub(super) async fn status(&self, name: &str, with_finished: bool) -> Result<Status, Failed> {
+    pub(crate) async fn status(&self, name: &str, with_finished: bool) -> Result<Status, Failed> {
         let mut response = self.at_coordinator(Request::new(name, Action::Describe(with_finished))).await?;
         Ok(response.statuses.pop().ok_or_else(mismatched_reply)?)
     }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-pub(super) use caudal_broker_queues::limits::*;
+pub(crate) use caudal_broker_queues::limits::*;
 
 /// How long a call is repeated through elections.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long a call to a coordinator may take, including its retries and its wait for records.
 pub(super) const COORDINATOR_WAIT: Duration = Duration::from_secs(30);
@@ -71,10 +71,10 @@ pub(super) const SCAN_RECORDS_MAX: usize = 50_000;
 pub(super) const FEEDING_MS: u64 = 10_000;
 
 /// How often a coordinator looks for dead records.
-pub(super) const DEAD_LETTER_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const DEAD_LETTER_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The pause before dead letters that could not be written are tried again.
-pub(super) const DEAD_LETTER_RETRY: Duration = Duration::from_secs(2);
+pub(crate) const DEAD_LETTER_RETRY: Duration = Duration::from_secs(2);
 
 /// A receiver's reason for a release or a rejection. The rest is cut off.
 pub(super) const REASON_BYTES_MAX: usize = 512;
@@ -86,7 +86,7 @@ pub(super) const REASONS_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub(super) const REASONS_PER_REQUEST_MAX: usize = 2000;
 
 /// How often a record may become a dead letter. It ends a loop through several queues.
-pub(super) const DEAD_LETTER_HOPS_MAX: u32 = 8;
+pub(crate) const DEAD_LETTER_HOPS_MAX: u32 = 8;
 
 /// Records of parked keys that are tracked for one queue, at 16 bytes each. Beyond it, all later records count as unfinished.
 pub(super) const BACKLOG_RECORDS_MAX: usize = 100_000;
@@ -113,28 +113,28 @@ pub(super) const WARNINGS_MAX: usize = 1_000;
 pub(super) const REDRIVE_LOOKUPS_MAX: usize = 16;
 
 /// How often a broker looks for forwarders to start, and a blocked forwarder checks whether it can continue.
-pub(super) const FORWARD_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const FORWARD_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The holds of rungs end at multiples of this many ms. A record can be that much later.
-pub(super) const FORWARD_TICK_MS: u64 = 100;
+pub(crate) const FORWARD_TICK_MS: u64 = 100;
 
 /// How long a forwarder waits for records, and for a write; half of its default lease.
-pub(super) const FORWARD_WAIT: Duration = Duration::from_secs(5);
+pub(crate) const FORWARD_WAIT: Duration = Duration::from_secs(5);
 
 /// A forwarder holds as many records and bytes as this many full leases, which bounds its memory and the repeats after a crash.
-pub(super) const FORWARD_LEASES_MAX: u32 = 4;
+pub(crate) const FORWARD_LEASES_MAX: u32 = 4;
 
 /// Concurrent writes of one forwarder; more than a stalled partition gathers in [`FORWARD_WAIT`].
-pub(super) const FORWARD_WRITES_MAX: usize = 512;
+pub(crate) const FORWARD_WRITES_MAX: usize = 512;
 
 /// From this many ms, lateness is a problem. A failover and the expiry of its leases take less.
 pub(super) const FORWARD_LATE_MS: i64 = 30_000;
 
 /// How long a forwarder's error is reported, in ms; longer than a write and its backoff.
-pub(super) const FORWARD_ERROR_MS: u64 = 20_000;
+pub(crate) const FORWARD_ERROR_MS: u64 = 20_000;
 
 /// Rungs keep their finished records for at least this many ms, for backups and standbys that are behind.
-pub(super) const TRIM_INTERVAL_MS: i64 = 6 * 3_600_000;
+pub(crate) const TRIM_INTERVAL_MS: i64 = 6 * 3_600_000;
 
 /// How often a forwarder checks whether that interval is over.
-pub(super) const TRIM_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const TRIM_CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -16,10 +16,10 @@ pub(crate) mod forward;
 pub(crate) mod health;
 mod idle_partitions;
 mod input_marks;
-mod limits;
+pub(crate) mod limits;
 mod owner;
 mod pages;
-mod positions;
+pub(crate) mod positions;
 mod reading;
 mod reasons;
 mod receive;
@@ -52,13 +52,13 @@ use crate::groups::coordinator::group;
 pub(crate) struct QueueMemory {
     definitions: coordinator::Definitions,
     backlogs: backlogs::Backlogs,
-    chunks: chunks::Cache,
+    pub(crate) chunks: chunks::Cache,
     fetches: shared_reads::Fetches,
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,
-    forwarders: forward::Forwarders,
-    movers: dead_letters::Movers,
-    reasons: reasons::Reasons,
+    pub(crate) forwarders: forward::Forwarders,
+    pub(crate) movers: dead_letters::Movers,
+    pub(crate) reasons: reasons::Reasons,
     redrives: redrive::Redrives,
 }
 
@@ -80,7 +80,7 @@ impl RequestContext {
     }
 
     /// The handle with which the broker works for a caller whose permissions it has checked. It can outlive the request.
-    fn for_queues(&self) -> RequestContext {
+    pub(crate) fn for_queues(&self) -> RequestContext {
         RequestContext { slot: None, ..self.as_broker() }
     }
 }

@@ -75,7 +75,7 @@ impl RequestContext {
     }
 
     /// A missing owner is rejected even if the cluster checks no permissions: the queue may come from a secured one.
-    pub(super) fn as_owner(&self, definition: &Definition) -> Result<RequestContext, Refusal> {
+    pub(crate) fn as_owner(&self, definition: &Definition) -> Result<RequestContext, Refusal> {
         if self.owner_name(&definition.owner) == NOBODY {
             return Err(AccessRefusal::NotAuthenticated { why: "the queue's owner does not exist" }.into());
         }

@@ -19,9 +19,9 @@ use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topics::{locate, topic_id_bytes};
 use crate::{Boxed, RequestContext};
 
-pub(super) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
+pub(crate) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
-pub(super) fn topic_of(partition: Partition) -> Option<v1::TopicRef> {
+pub(crate) fn topic_of(partition: Partition) -> Option<v1::TopicRef> {
     Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(partition.topic.into()))) })
 }
 
@@ -29,7 +29,7 @@ pub(super) fn partitions_of(topics: &[Arc<Topic>]) -> Vec<Partition> {
     topics.iter().flat_map(|topic| topic.placements()).map(|(id, _)| id.into()).collect()
 }
 
-pub(super) fn topic_name(definition: &Definition, partition: Partition) -> String {
+pub(crate) fn topic_name(definition: &Definition, partition: Partition) -> String {
     definition.topic(partition.topic).map(|topic| topic.name.clone()).unwrap_or_default()
 }
 
@@ -220,7 +220,7 @@ impl RequestContext {
     }
 
     /// Looks up an offset in each partition, as the broker.
-    pub(super) async fn logs(
+    pub(crate) async fn logs(
         &self,
         lookups: &[(Partition, At)],
         patience: Duration,

@@ -40,7 +40,7 @@ impl Unreadable {
 
 /// The leased records of one partition. They are read in order, so that none is delivered before an earlier one of its key.
 #[derive(Default)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     pub partition: Partition,
     /// Exactly the records of `found`.
     pub batches: Vec<Bytes>,
@@ -52,7 +52,7 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    pub(super) fn records(&self) -> impl Iterator<Item = v1::FetchedRecord> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = v1::FetchedRecord> {
         let all = self.batches.iter().flat_map(|bytes| batch::records(bytes, INFLATE_BYTES_MAX)).flatten();
         all.flatten().map(convert::fetched_record)
     }
@@ -137,7 +137,7 @@ impl Reading {
 
 impl RequestContext {
     /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail.
-    pub(super) async fn read_leased(
+    pub(crate) async fn read_leased(
         &self,
         rules: &Rules,
         leased: &[Leased],

@@ -14,7 +14,7 @@ use super::limits::{REASONS_BYTES_MAX, REASONS_PER_REQUEST_MAX};
 type Key = (Arc<str>, Partition, i64);
 
 #[derive(Default)]
-pub(super) struct Reasons(Mutex<Stored>);
+pub(crate) struct Reasons(Mutex<Stored>);
 
 #[derive(Default)]
 struct Stored {
@@ -118,11 +118,11 @@ impl Reasons {
         replaced.into_iter().rev().for_each(|(_, key, previous)| drop(stored.set(&key, previous)));
     }
 
-    pub(super) fn get(&self, queue: &str, partition: Partition, offset: i64) -> Option<Arc<str>> {
+    pub(crate) fn get(&self, queue: &str, partition: Partition, offset: i64) -> Option<Arc<str>> {
         self.0.lock().by_record.get(&(queue.into(), partition, offset)).map(|(reason, _)| Arc::clone(reason))
     }
 
-    pub(super) fn forget(&self, queue: &str, partition: Partition, offset: i64) {
+    pub(crate) fn forget(&self, queue: &str, partition: Partition, offset: i64) {
         self.0.lock().remove(&(queue.into(), partition, offset));
     }
 }

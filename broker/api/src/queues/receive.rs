@@ -103,7 +103,7 @@ impl RequestContext {
         })
     }
 
-    pub(super) fn check_reader<'a>(
+    pub(crate) fn check_reader<'a>(
         &self,
         mut topics: impl Iterator<Item = &'a Topic>,
     ) -> Result<(), Refusal> {

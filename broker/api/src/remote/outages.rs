@@ -21,17 +21,15 @@ impl Outages {
     }
 }
 
-/// Keeps [`RequestContext::is_dead`] up to date. Never returns.
-pub(crate) async fn watch(RequestContext { views, outages, .. }: RequestContext) {
-    loop {
-        sleep(Duration::from_millis(DEAD_CHECK_MS)).await;
-        outages.observe(views.catalog().members().map(|member| member.id).filter(|node| !views.is_up(*node)));
-    }
-}
-
 impl RequestContext {
     pub(super) fn is_dead(&self, node: NodeId) -> bool {
         !self.is_up(node) && self.outages.0.lock().get(&node) >= Some(&(DEAD_AFTER_MS / DEAD_CHECK_MS))
+    }
+
+    /// Keeps [`RequestContext::is_dead`] up to date, if it is called every [`DEAD_CHECK_MS`].
+    pub(crate) fn check_outages(&self) {
+        let RequestContext { views, outages, .. } = self;
+        outages.observe(views.catalog().members().map(|member| member.id).filter(|node| !views.is_up(*node)));
     }
 }
 

@@ -1,45 +1,34 @@
-//! Keeps this broker's copy of the registry up to date. One task reads the log, for all requests that wait.
+//! This broker's copy of the registry, and the requests that wait until `services/schema_follower.rs` has updated it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use caudal_broker_base::ids::PartitionId;
-use caudal_broker_base::usage::SharedBudget;
 use caudal_broker_registry::State;
-use caudal_broker_state::SCHEMAS_LEVEL;
-use caudal_proto::v1::coordinate_schemas_request::Action;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::timeout;
 
+use super::Snapshot;
 use super::threads::Threads;
-use super::{LOG, Snapshot, health};
 use crate::RequestContext;
 use crate::errors::{Refusal, RegistryRefusal};
-use crate::limits::{SCHEMAS_POLL_MS, SCHEMAS_WAIT_MS};
-
-const CAPACITY: SharedBudget = SharedBudget {
-    name: "schema_bytes",
-    unit: "bytes of the schema registry",
-    advice: "at the limit, new subjects are rejected; raise registry.max_bytes, or delete unused subjects permanently",
-};
+use crate::limits::SCHEMAS_WAIT_MS;
 
 #[derive(Default)]
 pub(crate) struct Follower {
     /// Only a state that has reached the end of the log: a prefix of a compacted log is not consistent.
-    state: ArcSwapOption<State>,
+    pub(crate) state: ArcSwapOption<State>,
     /// Counts the requests for a catch-up.
-    requested: AtomicU64,
-    wake: Notify,
+    pub(crate) requested: AtomicU64,
+    pub(crate) wake: Notify,
     /// The number of requests that preceded the last catch-up, and its error.
-    served: watch::Sender<(u64, Option<Refusal>)>,
+    pub(crate) served: watch::Sender<(u64, Option<Refusal>)>,
     /// Lets the writers on the leader take turns. Safety does not depend on it.
     pub(crate) turn: Mutex<()>,
     pub(super) threads: Threads,
 }
 
-pub(super) fn unavailable(why: impl Into<String>) -> Refusal {
+pub(crate) fn unavailable(why: impl Into<String>) -> Refusal {
     RegistryRefusal::Unavailable { why: why.into() }.into()
 }
 
@@ -62,78 +51,5 @@ impl RequestContext {
         self.schema_snapshot()
             .filter(|_| is_served)
             .ok_or_else(|| unavailable("its log cannot be read in time: try again"))
-    }
-}
-
-/// Makes no call by itself until the cluster has schemas.
-pub(crate) async fn run(context: RequestContext) {
-    tokio::join!(follow(&context), health::report_invalid_schemas(&context));
-}
-
-async fn follow(context: &RequestContext) {
-    let (follower, reported) = (&context.schemas, Arc::clone(&context.schemas));
-    let (bytes_max, mut inspected) = (context.about.registry.bytes as u64, None);
-    context.report_usage(move || {
-        let state = reported.state.load_full().filter(|state| state.end() > 0);
-        Vec::from_iter(state.map(|state| CAPACITY.usage(state.bytes() as u64, bytes_max)))
-    });
-    loop {
-        let number = follower.requested.load(SeqCst);
-        if context.has_schemas() || number > follower.served.borrow().0 {
-            let outcome = catch_up(context).await.map(|state| follower.state.store(Some(state)));
-            follower.served.send_replace((number, outcome.err()));
-        }
-        let end = context.schema_snapshot().map(|state| state.end());
-        let current = Some((context.views.leads_control(), context.views.catalog().revision(), end));
-        if std::mem::replace(&mut inspected, current) != current {
-            health::report(context);
-        }
-        let _ = timeout(Duration::from_millis(SCHEMAS_POLL_MS), follower.wake.notified()).await;
-    }
-}
-
-async fn catch_up(context: &RequestContext) -> Result<Snapshot, Refusal> {
-    let empty = || Arc::new(State::new(context.about.registry.cache_bytes));
-    if !context.has_schemas() && is_absent(context).await? {
-        return Ok(empty());
-    }
-    let mut state = context.schema_snapshot().unwrap_or_else(empty);
-    let (mut is_reload, mut epoch) = (state.end() == 0, None);
-    loop {
-        let page = context.call_registry(LOG, Action::ReadFrom(state.end())).await;
-        let page = page.map_err(|failed| unavailable(context.leader_error(LOG, &failed).message))?;
-        let (end, has_same_leader) = (page.end, *epoch.get_or_insert(page.epoch) == page.epoch);
-        if end == state.end() {
-            return Ok(state);
-        }
-        let applying = context.offload(move || {
-            let has_no_gap = Arc::make_mut(&mut state).apply(&page.batches, page.next_offset);
-            has_no_gap.map(|has_no_gap| (state, has_no_gap))
-        });
-        let (applied, has_no_gap) = applying.await??;
-        state = applied;
-        if !(has_no_gap || (is_reload && has_same_leader)) {
-            // A recovery may have discarded records that were applied, or compaction a tombstone that was not.
-            (state, is_reload, epoch) = (empty(), true, None);
-        } else if state.end() >= end {
-            return Ok(state);
-        }
-    }
-}
-
-/// This broker's catalog may be behind, so the controller must confirm it.
-async fn is_absent(context: &RequestContext) -> Result<bool, Refusal> {
-    let has_old_broker =
-        matches!(context.views.catalog().check_level(SCHEMAS_LEVEL), Err(Refusal::OldBroker { .. }));
-    if has_old_broker && context.views.topics_are_known() {
-        return Ok(true);
-    }
-    let mut changes = context.views.changes();
-    let created = async { while !context.has_schemas() && changes.changed().await.is_ok() {} };
-    tokio::select! {
-        () = created => Ok(false),
-        confirmed = context.call_registry(PartitionId::CONTROL, Action::ConfirmAbsent(true)) => {
-            confirmed.map(|_| true).map_err(|it| unavailable(context.leader_error(PartitionId::CONTROL, &it).message))
-        }
     }
 }

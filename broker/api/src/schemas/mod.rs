@@ -1,8 +1,6 @@
 //! The schema registry: keeps a copy of its state on every broker, and appends the changes that `caudal_broker_registry` decides.
 
 pub(crate) mod follower;
-mod health;
-pub(crate) mod remote_export;
 mod threads;
 mod topic;
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_runtime::meters::Meters;
@@ -10,11 +9,10 @@ use caudal_broker_runtime::meters::groups::GroupLook;
 use caudal_broker_runtime::meters::histogram::{BOUNDS_MICROS, Reading};
 use caudal_broker_runtime::meters::traffic::TrafficReading;
 use parking_lot::Mutex;
-use tokio::time::sleep;
 
 use super::history::{Busiest, History};
 use crate::RequestContext;
-use crate::limits::{HISTORY_GROUPS_MAX, HISTORY_STEP_MS, HISTORY_TOPICS_MAX};
+use crate::limits::{HISTORY_GROUPS_MAX, HISTORY_TOPICS_MAX};
 
 /// One for the broker.
 #[derive(Debug)]
@@ -61,23 +59,12 @@ impl Samples {
     }
 }
 
-/// Samples until the future is dropped.
-pub(crate) async fn run(context: RequestContext) {
-    let step_ms = i64::from(HISTORY_STEP_MS);
+/// The rates of the first sample count from now.
+pub(crate) fn begin(context: &RequestContext) {
     context.statistics.samples.lock().read_micros = context.clock.micros();
-    loop {
-        // At least half a step, so that a timer that fires early does not cause two samples.
-        let now_ms = context.clock.now().wall_ms;
-        let next_ms = ((now_ms + step_ms / 2) / step_ms + 1) * step_ms;
-        sleep(Duration::from_millis(next_ms.abs_diff(now_ms))).await;
-        let (step, copy) = ((context.clock.now().wall_ms + step_ms / 2) / step_ms, context.clone());
-        if let Err(error) = context.readers.run(move || sample(&copy, step)).await {
-            tracing::error!("cannot sample the broker's statistics: {error}");
-        }
-    }
 }
 
-fn sample(context: &RequestContext, step: i64) {
+pub(crate) fn sample(context: &RequestContext, step: i64) {
     let Statistics { meters, samples } = &*context.statistics;
     let (samples, now_micros) = (&mut *samples.lock(), context.clock.micros());
     let seconds = (now_micros - std::mem::replace(&mut samples.read_micros, now_micros)).max(1) as f32 / 1e6;

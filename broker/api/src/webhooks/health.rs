@@ -2,21 +2,18 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use caudal_broker_runtime::meters::requests::{OK, OUTCOMES, Outcomes};
 use caudal_broker_runtime::net::tls::Mode;
-use caudal_broker_runtime::views::problems::ProblemKind;
 use caudal_proto::v1::{PartitionError, Reason};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 use super::Endpoint;
 use super::secrets::Secrets;
 use crate::RequestContext;
 use crate::access::ClientConnection;
-use crate::limits::{REJECTION_LOG_MS, WEBHOOK_CHECK_MS};
+use crate::limits::REJECTION_LOG_MS;
 use crate::records::counted::number as outcome_number;
 
 /// Whether a delivery got as far as a matching signature.
@@ -78,24 +75,8 @@ impl RequestContext {
     }
 }
 
-/// Reloads the secrets and updates the warnings, until it is dropped.
-pub(crate) async fn watch(context: RequestContext) {
-    let endpoints: Vec<Arc<Endpoint>> = context.webhooks().all().cloned().collect();
-    if endpoints.is_empty() {
-        return;
-    }
-    let problems = &context.views.problems;
-    loop {
-        sleep(Duration::from_millis(WEBHOOK_CHECK_MS)).await;
-        for endpoint in &endpoints {
-            problems.note(ProblemKind::WebhookSecrets, &endpoint.name, reload(endpoint).await);
-            problems.note(ProblemKind::WebhookFailing, &endpoint.name, why_failing(&context, endpoint));
-        }
-    }
-}
-
 /// Returns what is wrong with the file.
-async fn reload(endpoint: &Endpoint) -> Option<String> {
+pub(crate) async fn reload(endpoint: &Endpoint) -> Option<String> {
     let path = endpoint.config.secrets_file.clone();
     let scheme = endpoint.scheme;
     let read = spawn_blocking(move || Secrets::read(&path, scheme)).await;
@@ -114,7 +95,7 @@ async fn reload(endpoint: &Endpoint) -> Option<String> {
     }
 }
 
-fn why_failing(context: &RequestContext, endpoint: &Endpoint) -> Option<String> {
+pub(crate) fn why_failing(context: &RequestContext, endpoint: &Endpoint) -> Option<String> {
     if context.views.topics_are_known() {
         let catalog = context.views.catalog();
         let topic = &endpoint.config.topic;

@@ -20,7 +20,7 @@ use caudal_broker_config::{Config, ConfigError, Webhook};
 pub use self::delivery::{SignedDelivery, UnverifiedDelivery};
 use self::health::Activity;
 pub use self::health::Sender;
-pub(crate) use self::health::watch;
+pub(crate) use self::health::{reload, why_failing};
 use self::schemes::{SCHEMES, Scheme};
 use self::secrets::Secrets;
 use self::statistics::Deliveries;

@@ -19,7 +19,7 @@ use crate::topics::locate::named;
 const STANDBY: &str = "caudal.migrate.source";
 
 /// Where a queue's records go, and with whose permissions.
-pub(super) struct Route {
+pub(crate) struct Route {
     pub queue: String,
     pub owner: RequestContext,
     pub waiting: Arc<Topic>,
@@ -118,7 +118,7 @@ impl RequestContext {
     }
 
     /// The error tells users why nothing can be forwarded. It names no input topic, which they might not be allowed to see.
-    pub(super) fn forward_route(&self, name: &str, definition: &Definition) -> Result<Route, String> {
+    pub(crate) fn forward_route(&self, name: &str, definition: &Definition) -> Result<Route, String> {
         let blocked = |why: &str| format!("The queue cannot forward records, because {why}.");
         if is_standby(definition) {
             return Err(blocked("it is a standby's copy"));

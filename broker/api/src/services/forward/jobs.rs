@@ -8,7 +8,7 @@ use caudal_proto::delay::{DELIVER_AT, DUE_HEADER, FORWARD_DELAY_MS, SOURCE_HEADE
 use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
 use caudal_proto::{partitioner, v1};
 
-use super::checks::Route;
+use crate::queues::forward::Route;
 
 /// A leased record.
 pub(super) struct Job {

@@ -9,12 +9,11 @@ use caudal_proto::v1::{self, Outcome, Reason};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::RECEIVER;
-use super::checks::Route;
 use super::jobs::{Destination, Job};
 use crate::RequestContext;
 use crate::errors::{mismatched_reply, partition_error};
 use crate::queues::dead_letters::{encode, size};
+use crate::queues::forward::{RECEIVER, Route};
 use crate::queues::limits::{
     FORWARD_INTERVAL, FORWARD_LEASES_MAX, FORWARD_TICK_MS, FORWARD_WAIT, FORWARD_WRITES_MAX, LEASE_BYTES_MAX,
     LEASE_RECORDS_MAX,

@@ -8,10 +8,10 @@ use caudal_proto::v1;
 use caudal_proto::v1::trim_topic_request::Before;
 use tokio::time::sleep;
 
-use super::checks::Route;
 use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::Failed;
+use crate::queues::forward::Route;
 use crate::queues::limits::{TRIM_CHECK_INTERVAL, TRIM_INTERVAL_MS};
 
 /// The queue's annotation with the waiting topic's id, a time, and the position in each rung at that time. Spaces separate them.

@@ -11,15 +11,15 @@ use caudal_proto::v1::QueueDescription;
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::time::sleep;
 
-use super::lag::Lag;
-use super::{coordinator, describe};
 use crate::RequestContext;
+use crate::groups::lag::Lag;
+use crate::groups::{coordinator, describe};
 use crate::limits::{GROUP_LOOK_MS, GROUP_LOOK_PARTITIONS_MAX, GROUPS_LOOKED_AT_MAX};
 use crate::records::cluster_offsets;
 use crate::topics::coordinators;
 
 /// Repeats the survey until the future is dropped.
-pub(crate) async fn run(context: RequestContext) {
+pub(super) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
         let (groups, queues, unserved) =

@@ -6,9 +6,9 @@ use std::time::Duration;
 use caudal_broker_registry::validation::missing_subject;
 use caudal_broker_runtime::views::problems::ProblemKind;
 
-use super::Work;
 use crate::RequestContext;
 use crate::limits::{SCHEMA_WARNINGS_MAX, SCHEMAS_POLL_MS};
+use crate::schemas::Work;
 
 /// Only the controller reports them, so that each appears once.
 pub(super) fn report(context: &RequestContext) {

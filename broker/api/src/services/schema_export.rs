@@ -9,13 +9,13 @@ use caudal_proto::v1;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::{LOG, View};
 use crate::RequestContext;
 use crate::errors::Refusal;
 use crate::limits::SCHEMAS_EXPORT_MS;
+use crate::schemas::{LOG, View, Work};
 
 /// Only the leader of the registry's log exports. Never returns.
-pub(crate) async fn run(context: RequestContext) {
+pub(super) async fn run(context: RequestContext) {
     let views = &context.views;
     let pause = context.store.upload_interval.min(Duration::from_millis(SCHEMAS_EXPORT_MS));
     let mut exported = None;
@@ -40,7 +40,7 @@ pub(crate) async fn run(context: RequestContext) {
 async fn export(context: &RequestContext, store_id: Uuid) -> Result<Option<(Uuid, i64)>, String> {
     let store = Arc::clone(&context.store);
     let exports = blocking(move || Exports::list_own(&store, store_id)).await??;
-    let Ok((registry, log_end)) = context.read_schemas(super::Work::Read, None, contents).await else {
+    let Ok((registry, log_end)) = context.read_schemas(Work::Read, None, contents).await else {
         return Ok(None);
     };
     let store = Arc::clone(&context.store);

@@ -12,8 +12,8 @@ use caudal_proto::v1;
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
-use super::audit::Counted;
 use crate::RequestContext;
+use crate::access::audit::Counted;
 use crate::errors::Failed;
 use crate::limits::{ACCESS_TICK_MS, AUDIT_BATCH_BYTES, AUDIT_FOLD_MS, FORWARD_MS};
 use crate::topics::locate;

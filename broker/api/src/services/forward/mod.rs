@@ -1,0 +1,47 @@
+//! Runs the forwarders, which write the records of delayed delivery to their topics when they are due (ADR 80).
+
+mod forwarder;
+mod jobs;
+mod trim;
+
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::RequestContext;
+use crate::queues::limits::{FORWARD_ERROR_MS, FORWARD_INTERVAL};
+
+/// Starts a forwarder for each forwarding queue that this broker coordinates.
+pub(super) async fn run(context: RequestContext) {
+    let mut tasks = JoinSet::new();
+    let running = &context.queues.forwarders.0;
+    loop {
+        sleep(FORWARD_INTERVAL).await;
+        while tasks.try_join_next().is_some() {}
+        let is_missing =
+            |queue: &str| context.coordinates_queue(queue) && !running.lock().contains_key(queue);
+        for status in context.forwarding_queues(is_missing).await {
+            running.lock().insert(status.name.clone(), Default::default());
+            let context = context.clone();
+            tasks.spawn(async move {
+                tokio::select! {
+                    () = forwarder::run(&context, &status.name) => {}
+                    () = trim::run(&context, &status.name) => {}
+                }
+                context.queues.forwarders.0.lock().remove(&status.name);
+            });
+        }
+    }
+}
+
+impl RequestContext {
+    /// Keeps an error for descriptions, and logs the first of a series.
+    fn note_forward_error(&self, queue: &str, error: String) {
+        let now_ms = self.clock.now().mono_ms;
+        if let Some(last) = self.queues.forwarders.0.lock().get_mut(queue) {
+            if last.1 <= now_ms {
+                tracing::warn!(queue = ?queue, "cannot forward records, and keeps trying: {error}");
+            }
+            *last = (error, now_ms + FORWARD_ERROR_MS);
+        }
+    }
+}
