@@ -1,6 +1,7 @@
 //! The handle through which a listener uses the broker. Its calls are in the modules that they concern.
 
 pub(crate) mod about;
+pub(crate) mod areas;
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -13,12 +14,12 @@ use caudal_broker_runtime::disk::readers::Readers;
 use caudal_broker_runtime::host::background::ReplayThread;
 use caudal_broker_runtime::lifecycle::{Lifecycle, Stopping};
 use caudal_broker_runtime::meters::ShardMeter;
-use caudal_broker_runtime::meters::groups::GroupsMeter;
 use caudal_broker_runtime::remote::store::RemoteStore;
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{Member, Topic};
 
 use self::about::About;
+use self::areas::Areas;
 use crate::access::Security;
 use crate::access::caller::Caller;
 use crate::access::headers::ForwardHeaders;
@@ -26,16 +27,8 @@ use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
-use crate::groups::ends::Ends;
-use crate::queues::QueueMemory;
-use crate::records::growth::RoutedWrites;
-use crate::records::rejections::RejectionLog;
-use crate::records::validation::Validating;
 use crate::remote::Connections;
-use crate::remote::outages::Outages;
-use crate::schemas::follower::Follower;
 use crate::shards::Shards;
-use crate::statistics::sampler::Statistics;
 
 /// The broker, as one caller may use it. A listener gets one without a caller, and binds copies of it to its clients.
 #[derive(Clone)]
@@ -48,8 +41,6 @@ pub struct RequestContext {
     pub(crate) readers: Readers,
     pub(crate) store: Arc<RemoteStore>,
     pub(crate) inflating: Inflating,
-    pub(crate) validating: Arc<Validating>,
-    pub(crate) rejections: Arc<RejectionLog>,
     /// Limits how many groups are described at a time for this shard's connections.
     pub(crate) describing: Arc<Permits>,
     pub(crate) slots: Arc<RequestSlots>,
@@ -59,17 +50,8 @@ pub struct RequestContext {
     pub(crate) shard: ShardId,
     pub(crate) about: Arc<About>,
     pub(crate) connections: Arc<Connections>,
-    pub(crate) queues: Arc<QueueMemory>,
-    /// Limits the long polls that are relayed at a time.
-    pub(crate) polling: Arc<Permits>,
-    pub(crate) routed_writes: Arc<RoutedWrites>,
-    pub(crate) schemas: Arc<Follower>,
-    pub(crate) outages: Arc<Outages>,
-    pub(crate) statistics: Arc<Statistics>,
-    /// The ends of partitions, to check committed offsets.
-    pub(crate) ends: Arc<Ends>,
-    /// The last survey of the groups that this broker coordinates.
-    pub(crate) groups: Arc<GroupsMeter>,
+    /// The state that belongs to a single module.
+    pub(crate) areas: Arc<Areas>,
     pub(crate) meter: Arc<ShardMeter>,
     /// The client, or [`Caller::NOBODY`].
     pub(crate) caller: Caller,

@@ -30,14 +30,17 @@ use crate::budget::turns::Turns;
 use crate::budget::usage;
 pub use crate::cluster::members::newcomers;
 pub use crate::context::about::{About, SaslPlaintext};
-use crate::groups::ends::Ends;
+use crate::context::areas::Areas;
+use crate::groups::GroupMemory;
 use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
-use crate::records::rejections::RejectionLog;
-use crate::records::validation::Validating;
+use crate::queues::QueueMemory;
+use crate::records::RecordMemory;
+use crate::relay::RelayMemory;
 use crate::remote::Connections;
+use crate::remote::outages::Outages;
 pub use crate::services::{audit, maintain};
 use crate::shards::Shards;
 use crate::statistics::sampler::Statistics;
@@ -77,18 +80,24 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         parts;
     let tls = about.directory.tls();
     let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
-    let security = Arc::new(
-        security.with_user_rules(about.user_rules.clone(), about.subject_format).with_webhooks(webhooks),
-    );
-    let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
+    let security = Arc::new(security.with_user_rules(about.user_rules.clone(), about.subject_format));
+    let connections = Connections::new(tls);
     let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());
     let clients = Arc::new(Clients::new(views.sizing));
-    let validating = Arc::new(Validating::new(views.sizing.decompressed_batches()));
-    let rejections = Arc::new(RejectionLog::default());
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling), Arc::clone(&clients));
-    let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
-    let (queues, routed_writes, schemas) = (Arc::default(), Arc::default(), Arc::default());
+
+    let areas = Arc::new(Areas {
+        remote: Outages::default(),
+        schemas: Arc::default(),
+        records: RecordMemory::new(views.sizing),
+        relay: RelayMemory::new(polling),
+        webhooks,
+        statistics: Statistics::new(Arc::clone(&meters)),
+        groups: GroupMemory::new(Arc::clone(&meters.groups)),
+        queues: QueueMemory::default(),
+    });
+
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
@@ -96,8 +105,6 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         readers: readers.clone(),
         store: Arc::clone(&store),
         inflating: inflating.clone(),
-        validating: Arc::clone(&validating),
-        rejections: Arc::clone(&rejections),
         describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
         slots: Arc::new(RequestSlots::new(Arc::clone(meter), Arc::clone(&clients))),
         turns: Turns::new(clock),
@@ -106,14 +113,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         shard: ShardId(number),
         about: Arc::clone(&about),
         connections: Arc::clone(&connections),
-        queues: Arc::clone(&queues),
-        polling: Arc::clone(&polling),
-        routed_writes: Arc::clone(&routed_writes),
-        schemas: Arc::clone(&schemas),
-        outages: Arc::clone(&outages),
-        statistics: Arc::clone(&statistics),
-        ends: Arc::clone(&ends),
-        groups: Arc::clone(&meters.groups),
+        areas: Arc::clone(&areas),
         meter: Arc::clone(meter),
         caller: Caller::NOBODY,
         slot: None,

@@ -57,7 +57,6 @@ pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, Unverifi
 pub use self::subjects::Name as SubjectName;
 use crate::budget::permits::Permits;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
-use crate::webhooks::Webhooks;
 
 /// One for the broker.
 pub(crate) struct Security {
@@ -69,7 +68,6 @@ pub(crate) struct Security {
     provider: Option<Arc<Provider>>,
     subjects: subjects::Subjects,
     subject_rules: subject_rules::SubjectRules,
-    pub(crate) webhooks: Arc<Webhooks>,
     /// When the next rejected certificate may be logged, by the monotonic clock.
     next_subject_log_ms: AtomicU64,
     /// The same for a certificate whose two spellings name different users.
@@ -101,7 +99,6 @@ impl Security {
             provider,
             subjects: subjects::Subjects::default(),
             subject_rules: subject_rules::SubjectRules::default(),
-            webhooks: Arc::default(),
             next_subject_log_ms: AtomicU64::new(0),
             next_spelling_log_ms: AtomicU64::new(0),
             tokens: tokens::Tokens::new(),
@@ -116,10 +113,6 @@ impl Security {
 
     pub(crate) fn with_user_rules(self, rules: UserRules, format: SubjectFormat) -> Security {
         Security { subject_rules: subject_rules::SubjectRules { rules, format }, ..self }
-    }
-
-    pub(crate) fn with_webhooks(self, webhooks: Arc<Webhooks>) -> Security {
-        Security { webhooks, ..self }
     }
 
     /// Ends logins and connections whose time is over.

@@ -82,7 +82,7 @@ fn beyond(offset: Offset, (log_start, high_watermark): (Offset, Offset)) -> v1::
 /// The newest end that this broker knows. It never falls, because committed records stay.
 fn known(context: &RequestContext, id: PartitionId) -> Offset {
     let replica = context.views.partition(id).map(|view| view.high_watermark());
-    let asked = context.ends.known.lock().get(&id).copied();
+    let asked = context.areas.groups.ends.known.lock().get(&id).copied();
     replica.max(asked).unwrap_or(Offset(0))
 }
 
@@ -92,7 +92,7 @@ async fn ask(
     leader: Option<NodeId>,
     partitions: BTreeSet<PartitionId>,
 ) -> BTreeMap<PartitionId, FoundOffset> {
-    let one = Arc::clone(context.ends.leaders.lock().entry(leader).or_default());
+    let one = Arc::clone(context.areas.groups.ends.leaders.lock().entry(leader).or_default());
     let number = {
         let mut next = one.next.lock();
         next.about.extend(partitions.iter().copied());
@@ -121,7 +121,7 @@ async fn ask(
     let places: Vec<_> = about.into_iter().map(|id| (id, end)).collect();
     let found = cluster_offsets::find(context, &places).await;
     let all: BTreeMap<PartitionId, FoundOffset> = places.into_iter().map(|(id, _)| id).zip(found).collect();
-    remember(&context.ends, &all);
+    remember(&context.areas.groups.ends, &all);
     *last = (number, Arc::new(all));
     answers(&last.1)
 }

@@ -94,7 +94,7 @@ async fn compare(
 /// The group as it was last observed for the metrics.
 fn remembered(context: &RequestContext, group: &GroupName) -> Option<Before> {
     let now_ms = context.clock.now().mono_ms;
-    let look = context.groups.before(now_ms.checked_sub(GROUP_COMPARED_MS)?)?;
+    let look = context.areas.groups.surveys.before(now_ms.checked_sub(GROUP_COMPARED_MS)?)?;
     let GroupLook { partitions, .. } = look.groups.get(group.as_str())?;
     let ago = |at_ms: u64| now_ms.saturating_sub(at_ms).cast_signed();
     let marks = partitions.iter().map(|(id, one)| {

@@ -10,7 +10,7 @@ mod conversion;
 pub(crate) mod coordinator;
 mod delete;
 pub(crate) mod describe;
-pub(crate) mod ends;
+mod ends;
 mod explain;
 pub(crate) mod lag;
 mod list;
@@ -23,6 +23,9 @@ mod seek;
 mod subscribing;
 mod transactional;
 
+use std::sync::Arc;
+
+use caudal_broker_runtime::meters::groups::GroupsMeter;
 pub use caudal_broker_state::{
     Assignment, Beat, CONSUMER, ClassicPhase, ClassicRequest, ClassicView, CommittedOffset, ConsumerMetadata,
     GroupDescription, GroupKind, GroupState, GroupSummary, Joining, MemberDescription, MemberView, NewOffset,
@@ -34,3 +37,17 @@ pub use self::commit::not_committed;
 pub use self::coordinator::group as group_name;
 pub use self::page::{GroupPage, GroupQuery, ListedGroup};
 pub use self::subscribing::{assignor, unquoted as unquoted_pattern};
+
+/// What a broker keeps in memory for groups, shared by all shards.
+pub(crate) struct GroupMemory {
+    /// The ends of partitions, to check committed offsets.
+    ends: ends::Ends,
+    /// The last surveys of the groups that this broker coordinates.
+    pub(crate) surveys: Arc<GroupsMeter>,
+}
+
+impl GroupMemory {
+    pub(crate) fn new(surveys: Arc<GroupsMeter>) -> GroupMemory {
+        GroupMemory { ends: ends::Ends::default(), surveys }
+    }
+}

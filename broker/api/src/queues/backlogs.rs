@@ -59,7 +59,7 @@ impl<'a> Resolver<'a> {
             Some(Action::Describe(true)) => (BACKLOG_POSITION_MS, FINISHED_SPANS_MAX),
             _ => return None,
         };
-        let (mut known, now_ms) = (context.queues.backlogs.0.lock(), context.clock.now().mono_ms);
+        let (mut known, now_ms) = (context.areas.queues.backlogs.0.lock(), context.clock.now().mono_ms);
         known.retain(|_, queue| now_ms < queue.updated_ms + BACKLOG_KEPT_MS);
         Some(Resolver { context, known: known.clone(), deadline_ms: now_ms + reading_ms, spans_max })
     }
@@ -88,7 +88,7 @@ impl<'a> Resolver<'a> {
                 updated_ms,
                 partitions,
             };
-            self.context.queues.backlogs.0.lock().insert(status.name.clone(), Arc::new(queue));
+            self.context.areas.queues.backlogs.0.lock().insert(status.name.clone(), Arc::new(queue));
         }
     }
 

@@ -125,7 +125,7 @@ pub(super) type Found = Result<Option<Arc<Chunk>>, String>;
 impl RequestContext {
     /// The result of a read, if it needs no fetch.
     pub(super) fn known_chunk(&self, uncommitted: bool, read: &Read) -> Option<Arc<Chunk>> {
-        self.removed(read).map(Arc::new).or_else(|| self.queues.chunks.get(read.key(uncommitted)))
+        self.removed(read).map(Arc::new).or_else(|| self.areas.queues.chunks.get(read.key(uncommitted)))
     }
 
     /// Makes one attempt at each read, and caches the results. With `wait_ms`, it waits for the first records.
@@ -154,7 +154,7 @@ impl RequestContext {
                 let from =
                     chunk.batches.first().map_or(read.from, |it| it.first.max(log_start).min(read.from));
                 let key = (uncommitted, read.partition, from);
-                self.queues.chunks.insert(key, Arc::clone(chunk), self.clock.now().mono_ms);
+                self.areas.queues.chunks.insert(key, Arc::clone(chunk), self.clock.now().mono_ms);
                 bytes += chunk.bytes;
             }
             all.insert(read.key(uncommitted), found);

@@ -154,24 +154,24 @@ impl RequestContext {
             return Err(Refusal::LeaderNotReady);
         }
         if is_lease(&request) {
-            self.queues.feeders.keep_feeding(self, &request.queue);
+            self.areas.queues.feeders.keep_feeding(self, &request.queue);
         }
         let resolver = Resolver::new(self, &request);
         // Before the commit, because the mover may see a rejection before this task does.
-        let replaced = self.queues.reasons.take_from(&mut request);
+        let replaced = self.areas.queues.reasons.take_from(&mut request);
         let mut response =
             match self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await {
                 Ok(GroupReply::Queue(response)) => response,
                 other => {
-                    self.queues.reasons.undo_all(replaced);
+                    self.areas.queues.reasons.undo_all(replaced);
                     return Err(other.err().unwrap_or_else(mismatched_reply));
                 }
             };
-        self.queues.reasons.undo(replaced, &response.failures);
+        self.areas.queues.reasons.undo(replaced, &response.failures);
         for status in &mut response.statuses {
-            self.queues.feeders.report(status);
-            self.queues.movers.report(status);
-            self.queues.forwarders.report(status, self);
+            self.areas.queues.feeders.report(status);
+            self.areas.queues.movers.report(status);
+            self.areas.queues.forwarders.report(status, self);
             if let Some(resolver) = &resolver {
                 Box::pin(resolver.resolve(status)).await;
             }

@@ -99,7 +99,7 @@ struct Feeder {
 
 impl Feeder {
     async fn run(mut self) {
-        while self.context.queues.feeders.continues(&self.queue, self.context.clock.now().mono_ms) {
+        while self.context.areas.queues.feeders.continues(&self.queue, self.context.clock.now().mono_ms) {
             if self.step().await.is_err() && timeout(2 * PAUSE, self.context.stopping()).await.is_ok() {
                 return;
             }
@@ -179,7 +179,7 @@ impl Feeder {
             let error = found.as_ref().err()?;
             Some(format!("{}:{}: {error}", topic_name(&self.definition, *partition), partition.number))
         });
-        if let Some(feeding) = self.context.queues.feeders.0.lock().get_mut(&self.queue) {
+        if let Some(feeding) = self.context.areas.queues.feeders.0.lock().get_mut(&self.queue) {
             feeding.error = error.unwrap_or_default();
         }
     }

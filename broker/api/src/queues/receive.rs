@@ -64,7 +64,7 @@ impl RequestContext {
             let mut exchange = self.exchange(name, &request.receiver, &request.settlements)?;
             check(&request)?;
             let deadline_ms = self.clock.now().mono_ms + u64::from(request.max_wait_ms);
-            let definitions = &self.queues.definitions;
+            let definitions = &self.areas.queues.definitions;
             // Only the current definition may lead to a rejection.
             let is_readable = |it: &Arc<Definition>| {
                 it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
@@ -135,7 +135,7 @@ impl RequestContext {
     ) -> Result<Lease, Refusal> {
         check_receiver(definition, &request.receiver)?;
         let now_ms = self.clock.now().mono_ms;
-        let excluded = self.queues.unreadable.at(&request.queue, now_ms);
+        let excluded = self.areas.queues.unreadable.at(&request.queue, now_ms);
         let wait_ms = deadline_ms.saturating_sub(now_ms) as u32;
         let or = |value: u32, default: u32| if value == 0 { default } else { value };
         Ok(Lease {
@@ -194,7 +194,7 @@ impl RequestContext {
         let readings =
             self.read_leased(rules, &leased.leased, is_tiered.then_some(u64::from(lease_ms / 2))).await;
         let now_ms = self.clock.now().mono_ms;
-        self.queues.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
+        self.areas.queues.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
         let mut settlements: Vec<Settlement> =
             readings.iter().flat_map(|it| undelivered(it, leased.lease)).collect();
         // After a slow read, the lease may have expired and another receiver may have the records.

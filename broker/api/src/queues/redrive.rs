@@ -101,7 +101,7 @@ impl RequestContext {
             if request.validate_only {
                 return self.redrive(&request).await;
             }
-            let lock = self.queues.redrives.lock_of(&request.queue);
+            let lock = self.areas.queues.redrives.lock_of(&request.queue);
             self.audited(|context| async move {
                 let _guard = lock.lock().await;
                 let result = context.redrive(&request).await;

@@ -58,7 +58,7 @@ impl Fetch {
 
 impl Drop for Fetch {
     fn drop(&mut self) {
-        let running = &mut self.context.queues.fetches.0.lock()[usize::from(self.is_poll)];
+        let running = &mut self.context.areas.queues.fetches.0.lock()[usize::from(self.is_poll)];
         for key in self.reads.iter().map(|read| read.key(self.uncommitted)) {
             if running.get(&key).is_some_and(|it| it.same_channel(&self.results)) {
                 running.remove(&key);
@@ -77,7 +77,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(context: &'a RequestContext, rules: &Rules, reads: &'a [Read]) -> Reader<'a> {
-        context.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
+        context.areas.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
         Reader { context, uncommitted: rules.read_uncommitted, reads, found: vec![Ok(None); reads.len()] }
     }
 
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         let (context, uncommitted, is_poll) = (self.context, self.uncommitted, sharing == Sharing::Poll);
         let (mut awaited, mut own) = (Vec::<Awaited>::new(), Vec::new());
         // A fetch fills the cache before it leaves this table, so a read finds it in one of them.
-        let mut running = context.queues.fetches.0.lock();
+        let mut running = context.areas.queues.fetches.0.lock();
         let [immediate, polls] = &*running;
         for (at, read) in self.reads.iter().enumerate() {
             let Ok(found @ None) = &mut self.found[at] else { continue };

@@ -51,16 +51,16 @@ impl RequestContext {
 
     pub(super) fn begin_routed_write(&self, topic: TopicId) -> Result<Option<RoutedWrite<'_>>, Refusal> {
         let Some(stated) = self.forwarding.partitions else { return Ok(None) };
-        let mut writes = self.routed_writes.0.lock();
+        let mut writes = self.areas.records.routed_writes.0.lock();
         self.check_not_grown(topic)?;
         *writes.entry((topic, stated)).or_default() += 1;
-        Ok(Some(RoutedWrite(&self.routed_writes, (topic, stated))))
+        Ok(Some(RoutedWrite(&self.areas.records.routed_writes, (topic, stated))))
     }
 
     pub(super) fn check_growth_finished(&self, topic: TopicId) -> Result<(), Refusal> {
         let Some((stated, known)) = self.stated_and_known_count(topic) else { return Ok(()) };
         let older = (topic, i32::MIN)..(topic, stated);
-        let is_writing = self.routed_writes.0.lock().range(older).next().is_some();
+        let is_writing = self.areas.records.routed_writes.0.lock().range(older).next().is_some();
         if known < stated || is_writing { Err(Refusal::LeaderNotReady) } else { Ok(()) }
     }
 

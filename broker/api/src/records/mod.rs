@@ -11,7 +11,7 @@ pub(crate) mod counted;
 mod downloads;
 pub(crate) mod fetch;
 mod followers;
-pub(crate) mod growth;
+mod growth;
 mod import;
 pub(crate) mod list_offsets;
 mod partition;
@@ -21,11 +21,11 @@ mod produce;
 mod producers;
 mod read_ahead;
 pub(crate) mod reading;
-pub(crate) mod rejections;
+mod rejections;
 mod stream;
 mod tiered;
 mod trim;
-pub(crate) mod validation;
+mod validation;
 mod waiter;
 
 pub use caudal_broker_base::ids::Offset;
@@ -46,4 +46,22 @@ pub use self::read_ahead::ReadAhead;
 pub use self::reading::Readable;
 pub use self::stream::{FinishedRead, StreamRead};
 pub use self::waiter::Waiter;
+use crate::budget::Sizing;
 pub use crate::topics::locate::epoch as leader_epoch;
+
+/// What a broker keeps in memory for writes, shared by all shards.
+pub(crate) struct RecordMemory {
+    validating: validation::Validating,
+    rejections: rejections::RejectionLog,
+    routed_writes: growth::RoutedWrites,
+}
+
+impl RecordMemory {
+    pub(crate) fn new(sizing: Sizing) -> RecordMemory {
+        RecordMemory {
+            validating: validation::Validating::new(sizing.decompressed_batches()),
+            rejections: rejections::RejectionLog::default(),
+            routed_writes: growth::RoutedWrites::default(),
+        }
+    }
+}

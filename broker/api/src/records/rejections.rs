@@ -52,13 +52,15 @@ impl RejectionLog {
 impl RequestContext {
     /// `None` if an outdated version of this Kafka request was logged recently. Otherwise the number of omitted warnings.
     pub fn admit_old_request_warning(&self, api_key: i16) -> Option<u64> {
-        self.rejections.admit(Kind::OldRequest(api_key), self.clock.now().mono_ms)
+        self.areas.records.rejections.admit(Kind::OldRequest(api_key), self.clock.now().mono_ms)
     }
 
     /// Logs that an HTTP request to write a topic has failed with `status`. The client need not have logged in.
     pub fn log_rejected_write(&self, client: &ClientConnection, topic: &str, status: u16, problem: &str) {
         let kind = Kind::Write(self.views.topic_by_name(topic).map(|topic| topic.id), status);
-        let Some(omitted) = self.rejections.admit(kind, self.clock.now().mono_ms) else { return };
+        let Some(omitted) = self.areas.records.rejections.admit(kind, self.clock.now().mono_ms) else {
+            return;
+        };
         tracing::warn!(
             topic = ?shown(topic),
             status,

@@ -153,7 +153,7 @@ impl RequestContext {
     }
 
     async fn caught_up_schemas(&self) -> Option<Snapshot> {
-        let retry_at_ms = &self.validating.retry_at_ms;
+        let retry_at_ms = &self.areas.records.validating.retry_at_ms;
         if self.clock.now().mono_ms < retry_at_ms.load(Ordering::Relaxed) {
             return None;
         }
@@ -175,10 +175,10 @@ impl RequestContext {
         if is_quick(topic, batch) {
             return scan(topic, &schemas, batch, limit, &|| false);
         }
-        let user = self
-            .caller_name()
-            .map(|name| self.validating.users.of(name, || Semaphore::new(self.validating.per_user)));
-        let permit = self.validating.threads.take_within(topic.id, user).await;
+        let validating = &self.areas.records.validating;
+        let user =
+            self.caller_name().map(|name| validating.users.of(name, || Semaphore::new(validating.per_user)));
+        let permit = validating.threads.take_within(topic.id, user).await;
         let (topic, batch, (sender, receiver)) = (Arc::clone(topic), batch.clone(), oneshot::channel());
         tokio::task::spawn_blocking(move || {
             let findings = scan(&topic, &schemas, &batch, limit, &|| sender.is_closed());

@@ -9,6 +9,7 @@ mod items;
 pub(crate) mod split;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::TopicId;
@@ -20,10 +21,23 @@ use tokio::time::timeout;
 use self::items::{Until, relay};
 pub use self::split::{SplitWrite, Written, any_partition};
 use crate::access::Needs;
+use crate::budget::permits::Permits;
 use crate::errors::{check_count, invalid};
 use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
 use crate::records::{Acks, convert, fetch};
 use crate::{Boxed, RequestContext};
+
+/// What a broker keeps in memory for relayed requests, shared by all shards.
+pub(crate) struct RelayMemory {
+    /// Limits the long polls that are relayed at a time.
+    polling: Arc<Permits>,
+}
+
+impl RelayMemory {
+    pub(crate) fn new(polling: Arc<Permits>) -> RelayMemory {
+        RelayMemory { polling }
+    }
+}
 
 /// Each method retries through elections for `patience`, and returns a result or an error for each item, in order. It needs the
 /// same permission as the call that it relays, whatever the listener has said.
@@ -182,7 +196,7 @@ async fn long_poll(context: &RequestContext, request: &v1::FetchRequest) -> Vec<
     let wait = Duration::from_millis(wait_ms.into());
     let call = Fetch { max_bytes: 1, isolation: request.isolation, wait_ms };
     let polling = async {
-        let _permit = context.polling.take(context.caller.address).await;
+        let _permit = context.areas.relay.polling.take(context.caller.address).await;
         call.relay(context, request.items.clone(), (Until::FirstResponds, wait)).await
     };
     let mut results = tokio::select! {

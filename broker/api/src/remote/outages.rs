@@ -23,12 +23,13 @@ impl Outages {
 
 impl RequestContext {
     pub(super) fn is_dead(&self, node: NodeId) -> bool {
-        !self.is_up(node) && self.outages.0.lock().get(&node) >= Some(&(DEAD_AFTER_MS / DEAD_CHECK_MS))
+        !self.is_up(node) && self.areas.remote.0.lock().get(&node) >= Some(&(DEAD_AFTER_MS / DEAD_CHECK_MS))
     }
 
     /// Keeps [`RequestContext::is_dead`] up to date, if it is called every [`DEAD_CHECK_MS`].
     pub(crate) fn check_outages(&self) {
-        let RequestContext { views, outages, .. } = self;
+        let views = &self.views;
+        let outages = &self.areas.remote;
         outages.observe(views.catalog().members().map(|member| member.id).filter(|node| !views.is_up(*node)));
     }
 }
@@ -56,7 +57,7 @@ mod tests {
         let (context, checks) = (crate::server::detached().unwrap(), DEAD_AFTER_MS / DEAD_CHECK_MS);
         let (dead, slow) = (NodeId(2), NodeId(3));
         for check in 1..5 * checks {
-            context.outages.observe([dead].into_iter().chain((check % checks != 0).then_some(slow)));
+            context.areas.remote.observe([dead].into_iter().chain((check % checks != 0).then_some(slow)));
             assert_eq!((context.is_dead(dead), context.is_dead(slow)), (check >= checks, false));
         }
     }

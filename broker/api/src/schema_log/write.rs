@@ -86,7 +86,7 @@ impl RequestContext {
             }
             let had_turn = turn.is_some();
             if !had_turn {
-                turn = Some(self.schemas.turn.lock().await);
+                turn = Some(self.areas.schemas.turn.lock().await);
             }
             if let Some(floor) = change.floor {
                 self.call_registry(PartitionId::CONTROL, Action::RaiseIdFloor(floor)).await?;

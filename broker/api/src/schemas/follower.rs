@@ -35,14 +35,14 @@ pub(crate) fn unavailable(why: impl Into<String>) -> Refusal {
 impl RequestContext {
     /// The state that this broker has read last.
     pub(crate) fn schema_snapshot(&self) -> Option<Snapshot> {
-        self.schemas.state.load_full()
+        self.areas.schemas.state.load_full()
     }
 
     /// A state with every change that was acknowledged before the call. Errors are retriable.
     pub(crate) async fn current_schemas(&self) -> Result<Snapshot, Refusal> {
         let (number, mut served) =
-            (self.schemas.requested.fetch_add(1, SeqCst) + 1, self.schemas.served.subscribe());
-        self.schemas.wake.notify_one();
+            (self.areas.schemas.requested.fetch_add(1, SeqCst) + 1, self.areas.schemas.served.subscribe());
+        self.areas.schemas.wake.notify_one();
         let waiting =
             timeout(Duration::from_millis(SCHEMAS_WAIT_MS), served.wait_for(|(last, _)| *last >= number));
         let is_served = waiting.await.is_ok();

@@ -55,7 +55,7 @@ impl RequestContext {
     fn start(&self, work: Work, run: Box<dyn FnOnce() + Send>) -> Boxed<'_, ()> {
         Box::pin(async move {
             let caller = self.caller_name().unwrap_or_else(|| self.caller.address.to_string());
-            let permit = self.schemas.threads.0[work as usize].take(caller).await;
+            let permit = self.areas.schemas.threads.0[work as usize].take(caller).await;
             tokio::task::spawn_blocking(move || {
                 run();
                 drop(permit);

@@ -25,11 +25,11 @@ pub(super) async fn run(context: RequestContext) {
     loop {
         sleep(DEAD_LETTER_INTERVAL).await;
         while movers.try_join_next().is_some() {}
-        context.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
+        context.areas.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
         for home in context.local_homes() {
             let dead = context.coordinate_here(Request::new("", Action::ListDead(home))).await;
             for queue in dead.map(|dead| dead.names).unwrap_or_default() {
-                context.queues.movers.0.lock().entry(queue.clone()).or_insert_with(|| {
+                context.areas.queues.movers.0.lock().entry(queue.clone()).or_insert_with(|| {
                     movers.spawn(Mover { context: context.clone(), queue, error: None }.run());
                     String::new()
                 });
@@ -51,7 +51,7 @@ impl Mover {
     async fn run(mut self) {
         while let Ok(Some(moved)) = self.pass().await {
             let error = self.error.take().unwrap_or_default();
-            let before = self.context.queues.movers.0.lock().insert(self.queue.clone(), error.clone());
+            let before = self.context.areas.queues.movers.0.lock().insert(self.queue.clone(), error.clone());
             if !error.is_empty() && before.is_none_or(|before| before.is_empty()) {
                 tracing::warn!(queue = ?self.queue, "cannot write dead letters, and keeps trying: {error}");
             }
@@ -59,7 +59,7 @@ impl Mover {
                 sleep(DEAD_LETTER_RETRY).await;
             }
         }
-        self.context.queues.movers.0.lock().remove(&self.queue);
+        self.context.areas.queues.movers.0.lock().remove(&self.queue);
     }
 
     /// Tries each dead record once. Returns how many were moved; `None` if there were none to try.
@@ -76,7 +76,7 @@ impl Mover {
                 Ok(records) => {
                     moved += records.len();
                     for dead in &records {
-                        self.context.queues.reasons.forget(&self.queue, dead.partition, dead.offset);
+                        self.context.areas.queues.reasons.forget(&self.queue, dead.partition, dead.offset);
                     }
                     let written = Action::DeadLettered(DeadRecords { mark: dead.mark, records });
                     self.context.coordinate_here(Request::new(&self.queue, written)).await?;
@@ -140,7 +140,8 @@ impl Mover {
 
     /// Omits a reason that does not fit, because a letter that is too large is retried forever.
     fn add_reason(&self, (dead, record): &mut Letter, limit: usize) {
-        let Some(reason) = self.context.queues.reasons.get(&self.queue, dead.partition, dead.offset) else {
+        let Some(reason) = self.context.areas.queues.reasons.get(&self.queue, dead.partition, dead.offset)
+        else {
             return;
         };
         record.headers.push(v1::RecordHeader {

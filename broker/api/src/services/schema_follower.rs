@@ -30,7 +30,7 @@ pub(super) async fn run(context: RequestContext) {
 }
 
 async fn follow(context: &RequestContext) {
-    let (follower, reported) = (&context.schemas, Arc::clone(&context.schemas));
+    let (follower, reported) = (&context.areas.schemas, Arc::clone(&context.areas.schemas));
     let (bytes_max, mut inspected) = (context.about.registry.bytes as u64, None);
     context.report_usage(move || {
         let state = reported.state.load_full().filter(|state| state.end() > 0);

@@ -25,7 +25,7 @@ pub(super) async fn run(context: RequestContext) {
         let (groups, queues, unserved) =
             tokio::join!(look(&context), context.local_queues(true), context.unserved_forwarders());
         crate::queues::health::report(&context, &queues, unserved);
-        context.groups.keep(GroupsLook { queues: sample_queues(queues), ..groups });
+        context.areas.groups.surveys.keep(GroupsLook { queues: sample_queues(queues), ..groups });
     }
 }
 

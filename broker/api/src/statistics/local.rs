@@ -61,7 +61,7 @@ fn response(
     if request.lags {
         response.lags = lags(context, &request.topic);
     }
-    let samples = context.statistics.samples.lock();
+    let samples = context.areas.statistics.samples.lock();
     if let Some((_, history)) =
         samples.topics.iter().find(|(id, _)| named.is_some_and(|named| named.id == **id))
     {
@@ -86,10 +86,10 @@ fn shows_lag(context: &RequestContext, group: &str) -> bool {
 }
 
 fn broker(context: &RequestContext, disk: Option<DiskReading>, end: i64) -> v1::BrokerStatistics {
-    let shards = &context.statistics.meters.shards;
+    let shards = &context.areas.statistics.meters.shards;
     let log_bytes =
         context.views.all().iter().filter_map(|view| view.reader()).map(|reader| reader.bytes()).sum();
-    let samples = context.statistics.samples.lock();
+    let samples = context.areas.statistics.samples.lock();
     let mut history = samples.broker_rates.series(RATES, end);
     history.extend(samples.latencies.series([Measure::CommitP50Ms, Measure::CommitP99Ms], end));
     v1::BrokerStatistics {
@@ -150,7 +150,9 @@ fn topic(
 }
 
 fn topic_rates(context: &RequestContext, id: TopicId) -> v1::Rates {
-    message(context.statistics.samples.lock().traffic.get(&id).map(|(_, rates)| *rates).unwrap_or_default())
+    message(
+        context.areas.statistics.samples.lock().traffic.get(&id).map(|(_, rates)| *rates).unwrap_or_default(),
+    )
 }
 
 fn message([produced_records, produced_bytes, fetched_records, fetched_bytes]: [f32; 4]) -> v1::Rates {
@@ -159,7 +161,8 @@ fn message([produced_records, produced_bytes, fetched_records, fetched_bytes]: [
 
 /// The lag of the groups that this broker coordinates, in one topic or, if `only` is empty, in all.
 fn lags(context: &RequestContext, only: &str) -> Vec<v1::GroupLag> {
-    let (survey, mut lags) = (context.groups.newest().unwrap_or_default(), Vec::new());
+    let (survey, mut lags) =
+        (context.areas.statistics.meters.groups.newest().unwrap_or_default(), Vec::new());
     for (name, group) in &survey.groups {
         // Another broker may coordinate it by now.
         let is_here = context.views.partition(group.home).is_some_and(|view| view.state().ready);

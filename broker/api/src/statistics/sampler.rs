@@ -61,11 +61,11 @@ impl Samples {
 
 /// The rates of the first sample count from now.
 pub(crate) fn begin(context: &RequestContext) {
-    context.statistics.samples.lock().read_micros = context.clock.micros();
+    context.areas.statistics.samples.lock().read_micros = context.clock.micros();
 }
 
 pub(crate) fn sample(context: &RequestContext, step: i64) {
-    let Statistics { meters, samples } = &*context.statistics;
+    let Statistics { meters, samples } = &context.areas.statistics;
     let (samples, now_micros) = (&mut *samples.lock(), context.clock.micros());
     let seconds = (now_micros - std::mem::replace(&mut samples.read_micros, now_micros)).max(1) as f32 / 1e6;
     let (before, mut topics) = (std::mem::take(&mut samples.traffic), BTreeMap::new());

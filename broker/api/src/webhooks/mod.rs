@@ -97,6 +97,6 @@ impl Endpoint {
 
 impl RequestContext {
     pub fn webhooks(&self) -> &Webhooks {
-        &self.security.webhooks
+        &self.areas.webhooks
     }
 }

@@ -13,7 +13,7 @@ use crate::queues::limits::{FORWARD_ERROR_MS, FORWARD_INTERVAL};
 /// Starts a forwarder for each forwarding queue that this broker coordinates.
 pub(super) async fn run(context: RequestContext) {
     let mut tasks = JoinSet::new();
-    let running = &context.queues.forwarders.0;
+    let running = &context.areas.queues.forwarders.0;
     loop {
         sleep(FORWARD_INTERVAL).await;
         while tasks.try_join_next().is_some() {}
@@ -27,7 +27,7 @@ pub(super) async fn run(context: RequestContext) {
                     () = forwarder::run(&context, &status.name) => {}
                     () = trim::run(&context, &status.name) => {}
                 }
-                context.queues.forwarders.0.lock().remove(&status.name);
+                context.areas.queues.forwarders.0.lock().remove(&status.name);
             });
         }
     }
@@ -37,7 +37,7 @@ impl RequestContext {
     /// Keeps an error for descriptions, and logs the first of a series.
     fn note_forward_error(&self, queue: &str, error: String) {
         let now_ms = self.clock.now().mono_ms;
-        if let Some(last) = self.queues.forwarders.0.lock().get_mut(queue) {
+        if let Some(last) = self.areas.queues.forwarders.0.lock().get_mut(queue) {
             if last.1 <= now_ms {
                 tracing::warn!(queue = ?queue, "cannot forward records, and keeps trying: {error}");
             }
