@@ -3,6 +3,8 @@
 //! Each check is a function from the files of the repository to the list of breaches, so that bad samples can show
 //! that it fails.
 
+#[path = "tidy/api_layers.rs"]
+mod api_layers;
 #[path = "tidy/bugs.rs"]
 mod bugs;
 #[path = "tidy/crates.rs"]
@@ -49,6 +51,11 @@ fn crates_depend_only_as_the_picture_says() {
 #[test]
 fn the_modules_of_the_runtime_have_no_cycle() {
     none(&runtime_layers::breaches(source::tree()));
+}
+
+#[test]
+fn the_modules_of_the_api_have_no_cycle() {
+    none(&api_layers::breaches(source::tree()));
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
 }
 
 /// The names in the crate's root that a file uses. `depth` is 1 for a top-level module.
-fn root_names(code: &str, depth: usize) -> Vec<&str> {
+pub(crate) fn root_names(code: &str, depth: usize) -> Vec<&str> {
     let tokens = tokens(code);
     let mut names = Vec::new();
     // For each open brace, whether it begins an inline module.
@@ -83,7 +83,7 @@ fn first_segments<'a>(tokens: &[&'a str]) -> Vec<&'a str> {
 }
 
 /// Words, and single characters of punctuation.
-fn tokens(code: &str) -> Vec<&str> {
+pub(crate) fn tokens(code: &str) -> Vec<&str> {
     let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
     code.split_inclusive(is_separator)
         .flat_map(|piece| <[&str; 2]>::from(piece.split_at(piece.trim_end_matches(is_separator).len())))

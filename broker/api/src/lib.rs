@@ -7,21 +7,22 @@
 //!
 //! | module | calls |
 //! |---|---|
-//! | [`topics`] | find, list, describe, create, alter, delete, trim |
-//! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time |
+//! | [`topics`] | find, list, describe |
+//! | [`admin`] | create, alter and delete topics, users, keys and ACLs |
+//! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time, trim |
+//! | [`relay`] | produce, fetch and find offsets in partitions that other brokers lead |
+//! | [`webhooks`] | verify and store a signed delivery |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
 //! | [`queues`] | create, alter, describe, seek, receive, settle |
 //! | [`schemas`] | register, find, delete, configure, export, import |
-//! | [`access`] | authenticate, check a permission, users, ACLs |
+//! | [`access`] | authenticate, check a permission, wait for a quota |
 //! | [`transactions`] | transactional producers, their offsets, and administration |
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
 //! | [`redirect`] | end a connection, so that its client reaches another broker |
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
-//! The calls of [`records`] serve the partitions that this broker leads; `relay` serves any partition. `statistics` has sizes, rates
-//! and their history for the whole cluster. `remote` makes all calls to other brokers.
-//!
-//! [`server`] is for the code that starts a broker.
+//! [`server`] is for the code that starts a broker, and `services` has the background work. The modules are layers:
+//! `docs/internals/architecture.md` lists all of them in their order.
 //!
 //! # Invariants
 //! * A listener cannot reach a shard or the catalog, and cannot choose its caller's identity.

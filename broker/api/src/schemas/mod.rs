@@ -1,4 +1,4 @@
-//! The schema registry: keeps a copy of its state on every broker, and appends the changes that `caudal_broker_registry` decides.
+//! The schema registry: serves reads from this broker's copy of its state. `schema_log` appends the changes.
 
 pub(crate) mod follower;
 mod threads;
