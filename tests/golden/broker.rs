@@ -143,6 +143,7 @@ impl Broker {
             ShardEffect::Adopt(_)
             | ShardEffect::Clean(_)
             | ShardEffect::Tier(_)
+            | ShardEffect::EarlierLoss { .. }
             | ShardEffect::CleanerStuck { .. } => {}
             ShardEffect::Read(_) | ShardEffect::Mended { .. } | ShardEffect::Damage { .. } => {}
         }

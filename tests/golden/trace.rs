@@ -28,6 +28,9 @@ pub(crate) fn effect(names: &Names, effect: &ShardEffect) -> String {
         ShardEffect::CleanerStuck { partition, text } => {
             format!("cleaner of {} stuck: {text:?}", names.partition(*partition))
         }
+        ShardEffect::EarlierLoss { partition, text } => {
+            format!("earlier loss in {}: {text:?}", names.partition(*partition))
+        }
         ShardEffect::Configured { partition, config } => {
             format!("configured {} {}", names.partition(*partition), settings(config))
         }

@@ -394,6 +394,7 @@ impl Broker {
             ShardEffect::Adopt(task) => self.adoptions.push(task),
             ShardEffect::Damage { partition, text } => drop(self.damage.insert(partition, text)),
             ShardEffect::CleanerStuck { .. }
+            | ShardEffect::EarlierLoss { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. } => {}
             ShardEffect::Machine(Effect::Publish { partition, view }) => {

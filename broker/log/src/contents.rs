@@ -8,7 +8,7 @@ use caudal_proto::batch::{Header, Marker};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::bookmarks::Bookmarks;
-use super::damage::Hole;
+use super::damage::{Hole, OffsetRange};
 use super::index::{IndexEntry, SparseIndex};
 use super::outcomes::Outcomes;
 use super::packed_indexes::PackedIndexes;
@@ -63,6 +63,10 @@ impl Indexes {
 
     pub(super) fn outcomes(&self) -> RwLockReadGuard<'_, Outcomes> {
         self.1.read()
+    }
+
+    pub(super) fn set_damaged(&self, damaged: &[OffsetRange]) {
+        self.1.write().losses.damaged = damaged.to_vec();
     }
 
     /// Both indexes, for a search. The lock is held for one binary search.
@@ -187,7 +191,9 @@ impl Contents {
     pub(super) fn push(&mut self, header: &FrameHeader, payload: &[u8]) {
         let position = Position(self.end);
         if header.replaces_damage() {
-            self.indexes.1.write().note_unknown(self.tip.next_offset, header.base_offset);
+            let mut outcomes = self.indexes.1.write();
+            outcomes.note_unknown(self.tip.next_offset, header.base_offset);
+            outcomes.losses.push(self.tip.next_offset, header);
         }
         self.push_header(header);
         if header.count > 0 {

@@ -36,6 +36,13 @@ impl Hole {
     }
 }
 
+impl OffsetRange {
+    /// The same offsets as ascending ranges that do not touch.
+    pub fn merge(ranges: &[OffsetRange]) -> Vec<OffsetRange> {
+        Damage::of(ranges).ranges
+    }
+}
+
 /// The damaged offsets of a log, as ascending ranges that do not touch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Damage {
@@ -43,6 +50,30 @@ pub(super) struct Damage {
 }
 
 impl Damage {
+    pub(super) fn of(ranges: &[OffsetRange]) -> Damage {
+        let mut damage = Damage::default();
+        for range in ranges {
+            damage.mark(*range);
+        }
+        damage
+    }
+
+    /// Marks the ranges of another set.
+    pub(super) fn add(&mut self, other: &Damage) {
+        for range in &other.ranges {
+            self.mark(*range);
+        }
+    }
+
+    /// The offsets that another set does not have.
+    pub(super) fn without(&self, other: &Damage) -> Damage {
+        let mut rest = self.clone();
+        for range in &other.ranges {
+            rest.heal(range.first, Offset(range.last.0.saturating_add(1)));
+        }
+        rest
+    }
+
     /// Marks a range. Ranges that touch are merged.
     pub(super) fn mark(&mut self, range: OffsetRange) {
         let from = self.ranges.partition_point(|other| other.last.0 < range.first.0.saturating_sub(1));

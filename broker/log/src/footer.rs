@@ -14,6 +14,7 @@ use super::contents::{Contents, Indexes, OtherEntry};
 use super::damage::{Hole, OffsetRange};
 use super::index::{IndexEntry, SparseIndex};
 use super::limits::UNINDEXED_GAP_OFFSETS;
+use super::losses::SegmentLosses;
 use super::outcomes::Outcomes;
 use super::producers::{OpenTransaction, ProducerFold, ProducerFrame};
 use super::segment::SegmentHeader;
@@ -146,6 +147,12 @@ struct FooterRecord {
     head: bytes::Bytes,
     #[prost(int64, tag = "28")]
     log_start: i64,
+    /// The offset after each loss that an operator must accept. Absent before release 0.8.0, like the next field.
+    #[prost(int64, repeated, tag = "29")]
+    flagged_ends: Vec<i64>,
+    /// The first and the last offset of each range that was found damaged after the frames were indexed.
+    #[prost(int64, repeated, tag = "30")]
+    damaged: Vec<i64>,
 }
 
 impl From<Tip> for TipRecord {
@@ -218,7 +225,9 @@ fn record(header: &SegmentHeader, contents: &Contents) -> FooterRecord {
         marker_producers: outcomes.markers.keys().scan(0, difference).collect(),
         marker_offsets: outcomes.markers.keys().map(|(_, offset)| offset.0).collect(),
         marker_commits: outcomes.markers.values().copied().collect(),
-        unknown: outcomes.unknown.iter().flat_map(|range| [range.first.0, range.last.0]).collect(),
+        unknown: encode_ranges(&outcomes.unknown),
+        flagged_ends: outcomes.losses.flagged_ends.iter().map(|offset| offset.0).collect(),
+        damaged: encode_ranges(&outcomes.losses.damaged),
         sparse_ranges: Some(contents.indexes.sparse_ranges()),
         head: bytes::Bytes::new(),
         log_start: 0,
@@ -255,6 +264,14 @@ fn record(header: &SegmentHeader, contents: &Contents) -> FooterRecord {
     }
 }
 
+fn encode_ranges(ranges: &[OffsetRange]) -> Vec<i64> {
+    ranges.iter().flat_map(|range| [range.first.0, range.last.0]).collect()
+}
+
+fn decode_ranges(ends: &[i64]) -> Vec<OffsetRange> {
+    ends.chunks_exact(2).map(|ends| OffsetRange { first: Offset(ends[0]), last: Offset(ends[1]) }).collect()
+}
+
 impl FooterRecord {
     fn sparse(&self) -> SparseIndex {
         let keys = self.index_indexes.iter().zip(&self.index_offsets).zip(&self.index_positions);
@@ -283,13 +300,25 @@ impl FooterRecord {
             Some(*id)
         });
         let keys = ids.zip(self.marker_offsets.iter().copied().map(Offset));
-        let unknown = self
-            .unknown
-            .chunks_exact(2)
-            .map(|ends| OffsetRange { first: Offset(ends[0]), last: Offset(ends[1]) });
         Outcomes {
             markers: keys.zip(self.marker_commits.iter().copied()).collect(),
-            unknown: unknown.collect(),
+            unknown: decode_ranges(&self.unknown),
+            losses: self.losses(),
+        }
+    }
+
+    fn losses(&self) -> SegmentLosses {
+        // An unknown range is either a hole, or replaced by loss entries.
+        let mut replaced = decode_ranges(&self.unknown);
+        replaced.retain(|range| {
+            self.holes.iter().all(|hole| {
+                hole.first_offset != range.first.0 || hole.next_offset != range.last.0.saturating_add(1)
+            })
+        });
+        SegmentLosses {
+            replaced,
+            flagged_ends: self.flagged_ends.iter().copied().map(Offset).collect(),
+            damaged: decode_ranges(&self.damaged),
         }
     }
 

@@ -118,6 +118,9 @@ fn i64_at(bytes: &[u8], at: usize) -> i64 {
     u64_at(bytes, at).cast_signed()
 }
 
+/// A flag in the largest timestamp of the last loss entry that replaces a run of damaged entries.
+pub(super) const NEEDS_ACCEPTANCE: i64 = 1 << 32;
+
 impl FrameHeader {
     /// The header of an entry that follows an entry with the chain value `prev`.
     ///
@@ -255,6 +258,11 @@ impl FrameHeader {
     /// Whether this entry replaces damaged ones that no replica had any more: the records before its offset are lost.
     pub(super) fn replaces_damage(&self) -> bool {
         self.kind == Kind::Loss && self.max_timestamp >= 0
+    }
+
+    /// Whether this entry ends a loss that an operator must accept. Release 0.7.0 and earlier ones do not set the flag.
+    pub(super) fn needs_acceptance(&self) -> bool {
+        self.replaces_damage() && self.max_timestamp & NEEDS_ACCEPTANCE != 0
     }
 
     /// The entry that the frame holds.

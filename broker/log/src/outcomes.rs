@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use caudal_broker_base::ids::Offset;
 
 use crate::OffsetRange;
+use crate::losses::SegmentLosses;
 
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
@@ -15,6 +16,7 @@ pub(super) struct Outcomes {
     pub(super) markers: BTreeMap<(i64, Offset), bool>,
     /// Offsets that could not be read and may have held markers, in ascending order.
     pub(super) unknown: Vec<OffsetRange>,
+    pub(super) losses: SegmentLosses,
 }
 
 /// What follows a transactional batch.

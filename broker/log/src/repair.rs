@@ -100,7 +100,7 @@ impl Log {
 
     /// Makes sure that a repair looks at each segment where damaged offsets begin, because readers wait for that. A range can
     /// reach beyond the segment in which it was found, if the file holds frames of a later one.
-    fn note_damaged_offsets(&self, segments: &Segments) {
+    pub(super) fn note_damaged_offsets(&self, segments: &Segments) {
         for range in self.damage() {
             let (base, tip) = match segments.sealed_with(range.first) {
                 Some(sealed) => (sealed.base, sealed.tip),
@@ -166,10 +166,11 @@ impl Log {
     /// error. Returns the records that are lost with it.
     pub fn give_up(&self, stretch: &Stretch, until: u64) -> Vec<OffsetRange> {
         let (first, next) = stretch.offsets();
-        let ranges = self.damage();
+        let mut inside = self.damage();
+        inside.retain(|range| range.last >= first && range.first < next);
+        self.keep_damage(stretch, &inside);
         let mut damaged = self.shared.damaged_entries();
-        damaged.put_off(stretch.base.index, stretch.goal.index, until);
-        let inside = ranges.into_iter().filter(|range| range.last >= first && range.first < next);
+        damaged.give_up(stretch.base.index, stretch.goal.index, until);
         damaged.lose_all(inside)
     }
 
@@ -198,6 +199,7 @@ impl Log {
 
     /// Notes that a stretch is intact.
     pub fn is_whole(&self, stretch: &Stretch) {
+        self.forget_kept_damage(stretch);
         // Readers may have met the damage in a file that had this name before.
         self.shared.forget(stretch.sequence());
         let (first, next) = stretch.offsets();

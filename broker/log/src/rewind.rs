@@ -19,6 +19,7 @@ pub(crate) fn rewind(file: &Arc<dyn File>, whole: &Contents, from: Index) -> Opt
     // Damage and unused offsets are summarized in ways that cannot be undone.
     let is_regular = whole.holes.is_empty()
         && whole.indexes.outcomes().unknown.is_empty()
+        && whole.indexes.outcomes().losses.is_empty()
         && whole.indexes.sparse_ranges() == SparseRanges::default();
     if !is_regular {
         return None;
@@ -71,7 +72,7 @@ fn contents_before(whole: &Contents, entry: IndexEntry, header: &FrameHeader) ->
     contents.indexes = Arc::new(Indexes::new(
         SparseIndex::from_entries(positions[..kept_positions].to_vec()),
         TimeIndex::from_entries(times[..kept_times].to_vec()),
-        Outcomes { markers, unknown: Vec::new() },
+        Outcomes { markers, ..Outcomes::default() },
         SparseRanges::default(),
     ));
     contents

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering, fence};
 
 use arc_swap::ArcSwap;
 use caudal_broker_base::ids::{Index, Offset};
@@ -51,6 +51,8 @@ pub(super) struct Shared {
     pub(super) uploads: Mutex<UploadStatus>,
     pub(super) evidence: Mutex<RemoteEvidence>,
     segments: ArcSwap<Segments>,
+    /// Whether any sealed segment records lost offsets.
+    has_sealed_losses: AtomicBool,
     damage: Mutex<Damage>,
     damaged_entries: Mutex<DamagedEntries>,
     /// This process has recently written the bytes from this offset on.
@@ -76,6 +78,7 @@ impl Shared {
         clean: Arc<CleanStore>,
     ) -> Shared {
         let recent_from = AtomicI64::new(segments.active.next_offset().0);
+        let has_sealed_losses = AtomicBool::new(segments.has_sealed_losses());
         let segments = ArcSwap::from_pointee(segments);
         let (damage, damaged_entries, loaded) = (Mutex::new(damage), Mutex::default(), Mutex::default());
         let cuts = AtomicU64::new(0);
@@ -85,6 +88,7 @@ impl Shared {
             dir,
             clean,
             segments,
+            has_sealed_losses,
             damage,
             damaged_entries,
             recent_from,
@@ -102,7 +106,12 @@ impl Shared {
     }
 
     pub(super) fn publish(&self, segments: Segments) {
+        self.has_sealed_losses.store(segments.has_sealed_losses(), Ordering::Relaxed);
         self.segments.store(Arc::new(segments));
+    }
+
+    pub(super) fn has_sealed_losses(&self) -> bool {
+        self.has_sealed_losses.load(Ordering::Relaxed)
     }
 
     pub(super) fn damage(&self) -> MutexGuard<'_, Damage> {
@@ -217,6 +226,10 @@ fn push_latest(loaded: &mut VecDeque<(u64, Cached<Loaded>)>, sequence: u64, segm
 }
 
 impl Segments {
+    fn has_sealed_losses(&self) -> bool {
+        self.sealed.iter().any(|sealed| sealed.losses.is_some())
+    }
+
     /// The active segment.
     pub(super) fn live(&self) -> View {
         let live = &self.active;

@@ -9,7 +9,8 @@ use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Te
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
-    BalancerCommand, Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic, random_producer_id,
+    BalancerCommand, Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic, accepted_losses,
+    random_producer_id,
 };
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
@@ -234,9 +235,10 @@ impl Node {
                 self.tell_shard(partition, ShardMessage::Delete { partition, replica: gone.here });
             }
             if let Some(placement) = lives {
+                let accepted_losses = accepted_losses::of(topic, partition.partition);
                 let (config, topic) = (Arc::clone(&topic.config), Arc::clone(&topic.name));
                 let placement = Arc::new(placement);
-                let message = ShardMessage::Assign { partition, placement, config, topic };
+                let message = ShardMessage::Assign { partition, placement, config, topic, accepted_losses };
                 self.tell_shard(partition, message);
             }
         }

@@ -441,7 +441,7 @@ impl Node {
     fn shard_message(&mut self, now: Now, message: ShardMessage, disk: &mut dyn DiskSpace) {
         match message {
             ShardMessage::Transaction(id, message) => self.transaction_message(now, id, *message, disk),
-            ShardMessage::Assign { partition, placement, config, topic } => {
+            ShardMessage::Assign { partition, placement, config, topic, .. } => {
                 self.assign(partition, placement, config, topic);
             }
             ShardMessage::Delete { partition, replica } => self.remove(partition, replica),

@@ -359,6 +359,9 @@ impl EventLoop {
                 ShardEffect::Damage { partition, text } => {
                     self.note_problem(ProblemKind::Damaged, partition, text)
                 }
+                ShardEffect::EarlierLoss { partition, text } => {
+                    self.note_problem(ProblemKind::EarlierLoss, partition, text)
+                }
                 ShardEffect::CleanerStuck { partition, text } => {
                     self.note_problem(ProblemKind::CleanerStuck, partition, text)
                 }
@@ -390,7 +393,7 @@ impl EventLoop {
 
     fn remove(&mut self, partition: PartitionId) {
         self.elections.forget(partition);
-        for kind in [ProblemKind::Damaged, ProblemKind::CleanerStuck] {
+        for kind in [ProblemKind::Damaged, ProblemKind::EarlierLoss, ProblemKind::CleanerStuck] {
             self.note_problem(kind, partition, None);
         }
         if let Some(view) = self.own.remove(&partition) {

@@ -256,9 +256,8 @@ impl Shard {
         };
         let lost = progress.lost.first().map(|range| {
             format!(
-                "offsets {} to {} are damaged or missing on every replica{exception}: give these records up with \
-                 `caudal cluster recover {}:{} --accept-loss`",
-                range.first, range.last, open.topic, partition.partition
+                "offsets {} to {} are damaged or missing on every replica{exception}: give these records up with {}",
+                range.first, range.last, open.accept_loss_command(partition)
             )
         });
         let failure = || open.cleaning.as_ref()?.failure.as_ref().map(|(why, _)| why.clone());

@@ -24,6 +24,7 @@ mod jobs;
 mod leftovers;
 pub mod limits;
 mod log_restarts;
+mod losses;
 mod opening;
 mod outputs;
 mod paced;
@@ -126,6 +127,11 @@ pub enum ShardEffect {
         /// A description for operators; `None` if there is no damage.
         text: Option<String>,
     },
+    /// A warning about records that an earlier release has given up; `None` if there are none.
+    EarlierLoss {
+        partition: PartitionId,
+        text: Option<String>,
+    },
 }
 
 /// What a shard starts with.
@@ -151,6 +157,7 @@ pub struct Shard {
     logs: Records,
     deleted: BTreeMap<PartitionId, ReplicaId>,
     repairs: repairs::Repairs,
+    losses: losses::Losses,
     compacted: cleaning::CompactedLogs,
     tiered: tiering::TieredLogs,
     indexing: indexing::Indexing,
@@ -264,6 +271,7 @@ impl Shard {
             logs,
             deleted: options.deleted,
             repairs: repairs::Repairs::default(),
+            losses: losses::Losses::default(),
             compacted: cleaning::CompactedLogs::default(),
             tiered: tiering::TieredLogs::default(),
             snapshots: BTreeMap::new(),
@@ -297,6 +305,7 @@ impl Shard {
         match &input {
             Input::Tick => self.tick(now),
             Input::PeerUp(_) => self.try_repairs_again(),
+            Input::Shard(message) => self.note_accepted_losses(message),
             _ => {}
         }
         self.tell(now, input);
@@ -334,6 +343,7 @@ impl Shard {
             self.retry_adoptions();
             self.look_for_room(now);
             self.look_for_damage(now);
+            self.look_for_losses(now);
             self.look_at_compacted(now);
             self.look_at_tiered(now);
             for (partition, expired) in self.node.expire_producers(now) {

@@ -197,6 +197,7 @@ impl Shard {
             tracing::warn!(%partition, %topic, "unsynced records may have been lost on this broker: the next leader may skip offsets");
         }
         self.quarantine_if_damaged(partition, &mut meta, &mut recovered);
+        self.restore_losses(partition, &recovered.log);
         recovered.log.set_config(log_config_of(partition, &config));
         recovered.log.use_journal(!config.is_paced());
         let mut replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {

@@ -22,12 +22,13 @@ use std::io;
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Built, Job, JobDone, OffsetRange, Progress, Rebuild, Stretch};
+use caudal_broker_log::{Built, Job, JobDone, Progress, Rebuild, Stretch};
 use caudal_broker_node::{LogEvent, Now, producers_of};
 use caudal_proto::peer;
 
 use self::fetching::Fetch;
 pub(super) use self::lending::Lending;
+pub(super) use self::reporting::offsets;
 use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
 use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_RETRY_TICKS};
@@ -64,8 +65,6 @@ pub(super) struct Repairs {
     lending: BTreeSet<(PartitionId, ReplicaId)>,
     /// The last reported description of each log's damage.
     reported: BTreeMap<PartitionId, String>,
-    /// Records that were lost on all replicas while this process ran.
-    losses: BTreeMap<PartitionId, Vec<OffsetRange>>,
 }
 
 /// A repair under way.

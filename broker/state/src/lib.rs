@@ -25,6 +25,7 @@
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+pub mod accepted_losses;
 mod access;
 mod balancing;
 mod budgets;

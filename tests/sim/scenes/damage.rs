@@ -3,6 +3,7 @@
 mod doubt;
 mod full_disks;
 mod leaders;
+mod losses;
 mod missing_segments;
 mod recoveries;
 mod repairs;

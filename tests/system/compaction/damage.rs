@@ -34,7 +34,7 @@ async fn a_lost_clean_file_stops_the_cleaner_until_the_loss_is_accepted() {
         wait::contains(cluster.run("cluster health").stdout, "cleaner-stuck")
     });
     let health = cluster.run("cluster health");
-    let advice = format!("`caudal cluster recover {place} --accept-loss`");
+    let advice = format!("`caudal cluster accept-loss {place}`");
     assert!(health.code == 1 && health.stdout.contains(&advice), "{health:?}");
     assert!(describe(broker)["compaction"]["stuck"].as_str().unwrap().starts_with("offsets 0 to 6 "));
     assert!(cluster.ok("topic describe users").contains("stuck: offsets 0 to 6 "));

@@ -37,6 +37,7 @@ pub struct Exported {
 impl Reader {
     /// Reads about `max_bytes` of batches, including markers and aborted ones. `end` must be committed and stable. With
     /// `accepts_loss`, damaged records that no replica has count as lost; otherwise only those that the log records as lost.
+    /// It then also stops before a loss that an operator has yet to accept, so that the log keeps the evidence.
     ///
     /// # Errors
     /// As [`Reader::read`]. `Damaged` means that the first batch, or its marker, may still be repaired.
@@ -75,7 +76,7 @@ impl Reader {
         let read = match self.read_range(from, request, &mut |time| append_times.push(time)) {
             Err(error @ ReadError::Damaged { first, last }) => {
                 let is_final = first < end
-                    && self.is_final_loss(first, accepts_loss)
+                    && self.is_final_loss(OffsetRange { first, last }, accepts_loss)
                     && matches!(self.read_range(from, request, &mut |_| {}), Err(ReadError::Damaged { first: again, .. }) if again == first);
                 let lost = self.lost_at(first).filter(|_| is_final);
                 let last = lost.ok_or(error)?.last.min(last).min(Offset(end.0 - 1));
@@ -112,8 +113,8 @@ impl Reader {
         let outcome = || self.outcome(batch.header.producer_id, batch.first());
         match outcome()? {
             Some(Outcome::Marker { commit, .. }) => Ok(if commit { Fate::Committed } else { Fate::Aborted }),
-            unknown @ Some(Outcome::Unknown(OffsetRange { first, last })) => {
-                match (is_clean(first) || self.is_final_loss(first, accepts_loss)) && outcome()? == unknown {
+            unknown @ Some(Outcome::Unknown(range @ OffsetRange { first, last })) => {
+                match (is_clean(first) || self.is_final_loss(range, accepts_loss)) && outcome()? == unknown {
                     true => Ok(Fate::Unknown),
                     false => Err(ReadError::Damaged { first, last }),
                 }
@@ -127,7 +128,11 @@ impl Reader {
 
     /// Whether no repair will restore an unreadable offset. One that a *loss* entry covers is not marked as damaged.
     /// Neither is one that has just been repaired, so the caller must look again afterwards.
-    fn is_final_loss(&self, offset: Offset, accepts_loss: bool) -> bool {
+    fn is_final_loss(&self, range: OffsetRange, accepts_loss: bool) -> bool {
+        if accepts_loss && self.awaits_acceptance(range) {
+            return false;
+        }
+        let offset = range.first;
         let is_marked = self.shared.damage().at(offset).is_some();
         let is_in_segment = matches!(self.shared.clean.layout().source(offset), Source::Segments { .. });
         (accepts_loss && self.lost_at(offset).is_some()) || (is_in_segment && !is_marked)

@@ -73,9 +73,17 @@ impl Reader {
             unknown @ Some(_) if self.outcome(header.producer_id, frame.base_offset)? != unknown => {
                 Verdict::Stop
             }
-            Some(Outcome::Unknown(_)) => Verdict::Damaged(self.lose(frame.base_offset, frame.next_offset())),
+            Some(Outcome::Unknown(_)) => Verdict::Damaged(self.hide(frame)),
             None => Verdict::Stop,
         })
+    }
+
+    /// Marks a batch as lost, because its marker may be.
+    fn hide(&self, frame: &FrameHeader) -> OffsetRange {
+        // First, so that the batch never looks like a loss of its own.
+        let offsets = OffsetRange { first: frame.base_offset, last: Offset(frame.next_offset().0 - 1) };
+        self.shared.damaged_entries().hidden.mark(offsets);
+        self.lose(frame.base_offset, frame.next_offset())
     }
 
     /// If not, a batch whose marker may lie in `unknown` is lost too.

@@ -1,6 +1,6 @@
 //! The damaged entries of a log, for its repair. They are noted by entry, because not all entries have records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker_base::ids::{Index, Offset};
 
@@ -16,6 +16,14 @@ pub(crate) struct DamagedEntries {
     lost: Damage,
     /// Records that no responding replica has.
     unavailable: Damage,
+    /// Entries of `waiting` for which a repair has found no copy.
+    given_up: BTreeSet<Index>,
+    /// The intact batches that reads have failed at, because their transaction's marker may be lost.
+    pub(crate) hidden: Damage,
+    /// The lost records that reads have met in the remote store.
+    pub(crate) uploaded_as_lost: Damage,
+    /// The records whose loss an operator has accepted.
+    pub(crate) accepted: Damage,
 }
 
 impl DamagedEntries {
@@ -48,6 +56,20 @@ impl DamagedEntries {
         self.waiting.range_mut(after.next()..=last).for_each(|(_, from)| *from = until);
     }
 
+    /// Notes that the entries above `after` and up to `last` have no copy. Their repair is tried again at a tick.
+    pub(super) fn give_up(&mut self, after: Index, last: Index, until: u64) {
+        self.put_off(after, last, until);
+        self.given_up.extend(self.between(after, last));
+    }
+
+    pub(crate) fn are_all_given_up(&self) -> bool {
+        self.waiting.keys().all(|index| self.given_up.contains(index))
+    }
+
+    pub(crate) fn has_losses(&self) -> bool {
+        !(self.lost.ranges().is_empty() && self.uploaded_as_lost.ranges().is_empty())
+    }
+
     /// Something has changed: all entries may be repaired now, and none counts as lost until then.
     pub(super) fn try_again(&mut self) {
         self.waiting.values_mut().for_each(|from| *from = 0);
@@ -57,6 +79,7 @@ impl DamagedEntries {
     /// Notes that no entry above `after` and up to `last` is damaged.
     pub(super) fn heal(&mut self, after: Index, last: Index) {
         self.waiting.retain(|index, _| *index <= after || *index > last);
+        self.given_up.retain(|index| self.waiting.contains_key(index));
     }
 
     /// Notes that no replica has these records. Returns those that did not count as lost before.
@@ -89,6 +112,8 @@ impl DamagedEntries {
         self.waiting.retain(|index, _| *index >= first);
         self.lost.forget_before(log_start);
         self.unavailable.forget_before(log_start);
+        self.hidden.forget_before(log_start);
+        self.uploaded_as_lost.forget_before(log_start);
     }
 
     /// Forgets the entries from an index on, and the records from an offset on: they were truncated.
@@ -96,5 +121,7 @@ impl DamagedEntries {
         self.waiting.retain(|index, _| *index < from);
         self.lost.forget_from(offset);
         self.unavailable.forget_from(offset);
+        self.hidden.forget_from(offset);
+        self.given_up.retain(|index| *index < from);
     }
 }

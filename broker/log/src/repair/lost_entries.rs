@@ -2,10 +2,13 @@
 //!
 //! The entry after them contains the chain value of the last damaged one, so the last replacement must have the same value. Its
 //! largest timestamp, which has no meaning in an entry without records, is chosen so that it does.
+//!
+//! Only that entry has the flag [`NEEDS_ACCEPTANCE`]. Replicas of all releases therefore compute the same chain values.
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Term};
 
+use crate::frame::NEEDS_ACCEPTANCE;
 use crate::{Entry, Kind, Tip, chain_of};
 
 /// The replacements for the `lost` entries, each given by its index and term. They follow the entry that ends at `before`; the
@@ -38,7 +41,7 @@ pub(super) fn replacements(before: Tip, after: Tip, lost: Vec<(Index, Term)>) ->
 /// value.
 fn timestamp_for(entry: &Entry, prev: u32, wanted: u32) -> i64 {
     let chain = |timestamp: u32| {
-        let entry = Entry { max_timestamp: i64::from(timestamp), ..entry.clone() };
+        let entry = Entry { max_timestamp: NEEDS_ACCEPTANCE | i64::from(timestamp), ..entry.clone() };
         chain_of(&entry, prev)
     };
     let plain = chain(0);
@@ -52,7 +55,7 @@ fn timestamp_for(entry: &Entry, prev: u32, wanted: u32) -> i64 {
         }
     }
     let (_, timestamp) = reduce(&changes, (wanted ^ plain, 0));
-    i64::from(timestamp)
+    NEEDS_ACCEPTANCE | i64::from(timestamp)
 }
 
 /// Removes known changes from a change, beginning with its highest bit, as long as one with that bit is known.
@@ -88,6 +91,7 @@ mod tests {
                 for entry in &entries {
                     let header = crate::FrameHeader::of(entry, tip.chain);
                     assert!(tip.is_followed_by(&header) && header.replaces_damage());
+                    assert_eq!(header.needs_acceptance(), entry.index == index);
                     tip = Tip::of(&header);
                 }
                 assert_eq!((tip, entries.len() as u64), (after, count));

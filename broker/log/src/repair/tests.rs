@@ -302,6 +302,7 @@ fn what_no_replica_will_have_is_left_out_and_readers_are_told() {
             }
             assert_eq!((rig.log.damage(), rig.log.is_damaged(), rig.entries().len()), (vec![], false, 8));
             let reader = rig.log.reader();
+            assert_eq!(reader.losses().current, [lost]);
             let read = |from| reader.read(from, Offset(24), usize::MAX, true);
             assert_eq!(read(Offset(0)).unwrap().next_offset, first);
             let refused = read(first).unwrap_err().to_string();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{SegmentFacts, SegmentHeader};
 use crate::contents::{Contents, Indexes};
+use crate::losses::SegmentLosses;
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{ScanError, scan};
@@ -25,6 +26,8 @@ pub(crate) struct Sealed {
     /// The position after its last frame.
     pub(crate) end: u64,
     pub(crate) sparse_ranges: SparseRanges,
+    /// `None` for nearly all segments.
+    pub(crate) losses: Option<Box<SegmentLosses>>,
     /// Whether its index file names any producer.
     pub(crate) has_producers: bool,
 }
@@ -39,6 +42,7 @@ pub(crate) struct Loaded {
 impl Sealed {
     /// A segment with the frames of `contents`, all durable.
     pub(crate) fn new(header: SegmentHeader, contents: &Contents) -> Sealed {
+        let losses = contents.indexes.outcomes().losses.clone();
         Sealed {
             header,
             facts: SegmentFacts::of(header.sequence, contents, true),
@@ -46,6 +50,7 @@ impl Sealed {
             tip: contents.tip,
             end: contents.end,
             sparse_ranges: contents.indexes.sparse_ranges(),
+            losses: (!losses.is_empty()).then(|| Box::new(losses)),
             has_producers: !contents.producers.is_empty(),
         }
     }

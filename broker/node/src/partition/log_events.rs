@@ -39,6 +39,7 @@ impl Partition {
             LogEvent::Reopen => self.reopen_for_repair(shard),
             LogEvent::Irreparable(is_irreparable) => self.request_replacement(is_irreparable),
             LogEvent::FinalRepair(state) => self.final_repair = state,
+            LogEvent::LossAccepted(first) => self.abort_transactions_before_loss(now, first, disk, shard),
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
             LogEvent::Room(has_room) => {
                 self.with_live(|live| live.full_disks.note(live.replica.id(), has_room));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use caudal_broker_base::ids::Index;
+use caudal_broker_base::ids::{Index, Offset};
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_log::{Kind, RoomFor};
 use caudal_broker_state::{Producer, ProducerFrame, Producers, TRANSACTIONS_LEVEL, is_newer};
@@ -323,6 +323,31 @@ impl Partition {
         for marker in open.map(|producer| live.abort_marker(producer)).collect::<Vec<_>>() {
             // On a full disk this is repeated once a second.
             let _ = self.propose_marker(now, marker, disk, shard);
+        }
+    }
+
+    /// Aborts the open transactions whose last batch precedes an accepted loss. Their markers may be lost, and then no other
+    /// would follow, so they would hold back the last stable offset for ever.
+    pub(super) fn abort_transactions_before_loss(
+        &mut self,
+        now: Now,
+        first_lost: Offset,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        let Ok(live) = self.writable() else { return };
+        let mut markers = Vec::new();
+        for (_, id) in live.producers.open_transactions() {
+            let Some(last) = live.producers.last_of(id) else { continue };
+            if last.open.is_some() && last.base_offset < first_lost {
+                markers.push(live.abort_marker(Producer { id, epoch: last.epoch }));
+            }
+        }
+
+        for marker in markers {
+            // On a full disk this is repeated once a second.
+            let _ = self.propose_marker(now, marker, disk, shard);
+            shard.dirty.insert(self.id);
         }
     }
 

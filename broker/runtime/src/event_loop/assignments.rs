@@ -95,7 +95,13 @@ mod tests {
             remote_epoch: Default::default(),
         };
         let (placement, config) = (Arc::new(placement), Arc::default());
-        ShardMessage::Assign { partition: id(partition), placement, config, topic: "t".into() }
+        ShardMessage::Assign {
+            partition: id(partition),
+            placement,
+            config,
+            topic: "t".into(),
+            accepted_losses: Vec::new(),
+        }
     }
 
     /// The partitions of a pass's messages; deletions as negative numbers.

@@ -108,7 +108,8 @@ impl Cold {
     ) -> Result<ReadBatches, ReadError> {
         let history = History::of(reader).filter(|history| history.covers(from));
         let read = history.map(|history| {
-            self.read_cached(&history, Read::new((from, end.min(history.head.link.end)), limit, visibility))
+            let read = Read::new((from, end.min(history.head.link.end)), limit, visibility);
+            self.read_cached(reader, &history, read)
         });
         match (read, History::of(reader)) {
             (Some(Ok(read)), _) => Ok(read),
@@ -128,7 +129,12 @@ impl Cold {
         }
     }
 
-    fn read_cached(&self, history: &History, mut read: Read) -> Result<ReadBatches, ReadError> {
+    fn read_cached(
+        &self,
+        reader: &Reader,
+        history: &History,
+        mut read: Read,
+    ) -> Result<ReadBatches, ReadError> {
         let (from, objects) = (read.out.next_offset, Objects::new(&*self.source, history.partition));
         for _ in 0..STEPS_PER_READ_MAX {
             let offset = read.out.next_offset;
@@ -136,9 +142,12 @@ impl Cold {
                 break;
             }
             let done = self.chunk_at(history, offset, OnMiss::Report).and_then(|(header, chunk)| {
-                objects
-                    .read_chunk(&mut read, &header, &chunk)
-                    .map_err(|error| Miss::Failed(self.source.report(&error, self.now_ms())))
+                objects.read_chunk(&mut read, &header, &chunk).map_err(|error| {
+                    if let Error::Lost(range) = error {
+                        reader.note_uploaded_loss(range, &header.lost);
+                    }
+                    Miss::Failed(self.source.report(&error, self.now_ms()))
+                })
             });
             match done {
                 Ok(()) => {}

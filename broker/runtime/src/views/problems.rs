@@ -19,6 +19,8 @@ pub enum ProblemKind {
     FileDeleted,
     /// Stored records do not validate.
     Damaged,
+    /// An earlier release has given up records, and no operator has accepted that.
+    EarlierLoss,
     /// The broker's clock differs from the time that it uses.
     ClockApart,
     /// The control partition lost commands that no other broker had: topics may lack their names, and have no retention.
@@ -62,6 +64,7 @@ impl ProblemKind {
         ProblemKind::DiskSaturated,
         ProblemKind::FileDeleted,
         ProblemKind::Damaged,
+        ProblemKind::EarlierLoss,
         ProblemKind::ClockApart,
         ProblemKind::ControlRebuilt,
         ProblemKind::OidcKeys,
@@ -89,6 +92,7 @@ impl ProblemKind {
             ProblemKind::DiskSaturated => "disk-saturated",
             ProblemKind::FileDeleted => "file-deleted",
             ProblemKind::Damaged => "damaged",
+            ProblemKind::EarlierLoss => "earlier-loss",
             ProblemKind::ClockApart => "clock-apart",
             ProblemKind::ControlRebuilt => "control-rebuilt",
             ProblemKind::OidcKeys => "oidc-keys",
@@ -115,6 +119,7 @@ impl ProblemKind {
             ProblemKind::QueueBlocked
                 | ProblemKind::BudgetNearlyFull
                 | ProblemKind::DiskSaturated
+                | ProblemKind::EarlierLoss
                 | ProblemKind::NoSeeds
                 | ProblemKind::OtherCluster
                 | ProblemKind::RetentionUnconfirmed

@@ -3,10 +3,20 @@
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_log::{Built, OffsetRange, Stretch};
 
+use super::Repairs;
 use crate::{OpenLog, Shard, ShardEffect};
 
 /// How many ranges of offsets a message lists.
 const RANGES_TOLD: usize = 3;
+
+impl Repairs {
+    /// Makes the next report of a log count as a change.
+    pub(crate) fn report_again(&mut self, partition: PartitionId) {
+        if let Some(text) = self.reported.get_mut(&partition) {
+            text.clear();
+        }
+    }
+}
 
 impl Shard {
     /// Reports the damage of a log, if it has changed.
@@ -22,7 +32,6 @@ impl Shard {
             self.repairs.reported.insert(partition, text.clone());
         } else {
             self.repairs.reported.remove(&partition);
-            self.repairs.losses.remove(&partition);
         }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
@@ -32,8 +41,16 @@ impl Shard {
         if !log.is_damaged() && !log.has_damaged_clean_files() {
             return self.describe_past_damage(partition, open);
         }
+        if is_settled_alone(partition, open) {
+            return describe_loss(partition, open);
+        }
         let reader = log.reader();
         let (damaged, mut unavailable) = reader.damaged_and_lost();
+        if !open.is_compacted() {
+            // Reads also mark what loss entries replace, which has nothing to do with this damage.
+            unavailable
+                .retain(|lost| damaged.iter().any(|it| it.first <= lost.last && lost.first <= it.last));
+        }
         let damaged = offsets(&damaged);
         if unavailable.is_empty() {
             unavailable = log.unavailable();
@@ -89,15 +106,7 @@ impl Shard {
                 self.advice(partition)
             ));
         }
-        let mut lost = self.repairs.losses.get(&partition)?.clone();
-        lost.retain(|range| range.last >= open.log.start().log_start);
-        (!lost.is_empty()).then(|| {
-            format!(
-                "{} were damaged on every replica that had them, and are lost: reads of them are rejected; check the disks, and \
-                 restart this broker to clear the report",
-                offsets(&lost)
-            )
-        })
+        describe_loss(partition, open)
     }
 
     /// No responding replica has the damaged entries of a stretch, but another one may.
@@ -135,17 +144,54 @@ impl Shard {
             return tracing::info!(partition = %place, segment, %first, %next, "repaired a damaged segment");
         }
         tracing::warn!(partition = %place, segment, %first, %next, "rebuilt a damaged segment without the records that no replica has");
-        // A sole voter gets here by an operator's command, and the cleaner reports the losses of a compacted topic.
-        if open.meta.can_be_quarantined(partition) && !open.config.compacts {
-            let uploaded_to = open.log.start().head.unwrap_or_default().link.end;
-            let losses = self.repairs.losses.entry(partition).or_default();
-            losses.extend(lost.iter().filter(|range| range.last >= uploaded_to));
-        }
         self.tell_lost(partition, &lost);
     }
 }
 
-fn offsets(ranges: &[OffsetRange]) -> String {
+/// Whether a sole voter has no repair to wait for. It keeps its damaged files, even after their loss is accepted.
+fn is_settled_alone(partition: PartitionId, open: &OpenLog) -> bool {
+    if !open.meta.is_alone() || partition.topic.holds_state() || open.is_compacted() {
+        return false;
+    }
+    let reader = open.log.reader();
+    let unaccepted = reader.unaccepted_damage();
+    // After a restart, the repair looks at accepted damage again, in case the file has been restored.
+    if unaccepted.is_empty() && !reader.damage().is_empty() {
+        return true;
+    }
+
+    let is_lost =
+        |range: &OffsetRange| reader.lost_at(range.first).is_some_and(|lost| lost.last >= range.last);
+    open.log.is_all_damage_given_up() && unaccepted.iter().all(is_lost)
+}
+
+/// The lost records that an operator has yet to accept.
+fn describe_loss(partition: PartitionId, open: &OpenLog) -> Option<String> {
+    if !open.log.may_have_losses() || open.is_compacted() {
+        return None;
+    }
+    let lost = open.log.reader().losses().current;
+    if lost.is_empty() {
+        return None;
+    }
+
+    let lost = offsets(&lost);
+    let command = open.accept_loss_command(partition);
+    let effect = "Kafka consumers, queues and backups stop there";
+    Some(if open.log.is_damaged() {
+        format!(
+            "{lost} are damaged, and there is no other replica: {effect}; restore the file (see the runbook \"Records are \
+             lost\"), or give the records up with {command}"
+        )
+    } else {
+        format!(
+            "{lost} were damaged on every replica that had them, and are lost: {effect}; check the disks, and let them \
+             continue with {command}"
+        )
+    })
+}
+
+pub(crate) fn offsets(ranges: &[OffsetRange]) -> String {
     let told: Vec<String> =
         ranges.iter().take(RANGES_TOLD).map(|range| format!("{} to {}", range.first, range.last)).collect();
     match (told.is_empty(), ranges.len().saturating_sub(RANGES_TOLD)) {

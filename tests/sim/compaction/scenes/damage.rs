@@ -100,7 +100,7 @@ fn cleaning_does_not_hide_a_damaged_segment() {
     cluster.held.clear();
     cluster.pulses(100);
     assert!(cluster.is_damaged(0));
-    assert!(cluster.reader(0).clean_status().stuck.is_some_and(|why| why.contains("--accept-loss")));
+    assert!(cluster.reader(0).clean_status().stuck.is_some_and(|why| why.contains("cluster accept-loss")));
     assert_eq!(cluster.skip_lost(false), Ok(vec![range(lost, lost)]));
     cluster.until("cleaning goes on", |cluster| cluster.has(0, &[kept]));
     cluster.models.entry(partition()).or_default().records.remove(&lost);

@@ -36,7 +36,10 @@ fn records_that_a_slow_replica_has_are_not_given_up() {
     assert!(error.contains("has not responded"), "{error}");
     for at in 0..3 {
         let problem = cluster.reader(at).clean_status().stuck.expect("a problem");
-        assert!(problem.contains("has not responded") && !problem.contains("--accept-loss"), "{problem}");
+        assert!(
+            problem.contains("has not responded") && !problem.contains("cluster accept-loss"),
+            "{problem}"
+        );
     }
 
     cluster.block_fetches(false);
@@ -81,7 +84,9 @@ fn cluster_that_removes_the_only_copy() -> (Cluster, usize, OffsetRange) {
     cluster.world.ask_control(Waiting::Other, Request::Drain { node: node(dead), on: true });
     cluster.pulses(200);
     assert!(cluster.skip_lost(false).is_err_and(|error| error.contains("is down")));
-    assert!(cluster.reader(first).clean_status().stuck.is_some_and(|why| !why.contains("--accept-loss")));
+    assert!(
+        cluster.reader(first).clean_status().stuck.is_some_and(|why| !why.contains("cluster accept-loss"))
+    );
 
     cluster.world.ask_control(Waiting::Other, Request::RemoveNode { node: node(dead), validate_only: false });
     cluster.pulses(400);
@@ -100,7 +105,9 @@ fn a_broker_that_returns_during_its_removal_is_waited_for_again() {
     cluster.world.tell(leader, &|| ShardInput::Machine(Input::PeerUp(node(returning))));
     assert!(cluster.skip_lost(false).is_err_and(|error| error.contains("has not responded")));
     cluster.pulses(30);
-    assert!(cluster.reader(leader).clean_status().stuck.is_some_and(|why| !why.contains("--accept-loss")));
+    assert!(
+        cluster.reader(leader).clean_status().stuck.is_some_and(|why| !why.contains("cluster accept-loss"))
+    );
 
     cluster.block_fetches(false);
     let all: Vec<i64> = (0..RECORDS).collect();

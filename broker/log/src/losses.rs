@@ -1,0 +1,210 @@
+//! The records of a log that no replica has any more, and whether an operator has accepted their loss (ADR 85).
+
+#[cfg(test)]
+mod tests;
+
+use caudal_broker_base::ids::Offset;
+
+use crate::damage::Damage;
+use crate::{FrameHeader, Log, OffsetRange, Reader, Stretch, footer, paths};
+
+/// The retained offsets that are lost, except those that an operator has accepted. Both lists are in ascending order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Losses {
+    pub current: Vec<OffsetRange>,
+    /// Those that release 0.7.0 or an earlier one has given up. They had no way to be accepted.
+    pub earlier: Vec<OffsetRange>,
+}
+
+/// What one segment records about lost offsets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SegmentLosses {
+    /// The offsets that loss entries replace.
+    pub(crate) replaced: Vec<OffsetRange>,
+    /// The offsets after the ranges that need acceptance. The entries of a range may begin in an earlier segment.
+    pub(crate) flagged_ends: Vec<Offset>,
+    /// Damage that a sole voter found after the segment was indexed. A start does not read indexed frames.
+    pub(crate) damaged: Vec<OffsetRange>,
+}
+
+impl SegmentLosses {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.replaced.is_empty() && self.flagged_ends.is_empty() && self.damaged.is_empty()
+    }
+
+    /// Adds a loss entry that replaces a damaged one. `first` is the offset after the previous entry.
+    pub(crate) fn push(&mut self, first: Offset, header: &FrameHeader) {
+        if first < header.base_offset {
+            self.replaced.push(OffsetRange { first, last: Offset(header.base_offset.0 - 1) });
+        }
+        if header.needs_acceptance() {
+            self.flagged_ends.push(header.base_offset);
+        }
+    }
+}
+
+impl Reader {
+    /// It reads no file. A compacted log has no such losses: its cleaner reports what is missing, and turns that into a gap.
+    pub fn losses(&self) -> Losses {
+        if self.is_compacted() {
+            return Losses::default();
+        }
+        let (mut current, mut earlier) = self.replaced();
+
+        let damaged = self.shared().damage().clone();
+        let notes = self.shared().damaged_entries();
+        let given_up = Damage::of(notes.lost());
+        let readable_frames = given_up.without(&damaged);
+        current.add(&given_up.without(&readable_frames));
+        // Reads find the loss entries that the index files of release 0.2.0 do not list.
+        earlier.add(&readable_frames.without(&notes.hidden));
+        let accepted = notes.accepted.clone();
+        let uploaded = notes.uploaded_as_lost.clone();
+        drop(notes);
+
+        // The remote store has the records that were uploaded before they were damaged.
+        let uploaded_to = self.head().unwrap_or_default().link.end;
+        current.heal(Offset(0), uploaded_to);
+        earlier.heal(Offset(0), uploaded_to);
+        earlier.add(&uploaded);
+
+        let unaccepted = |lost: &Damage| {
+            let mut lost = lost.without(&accepted);
+            lost.heal(Offset(0), self.log_start());
+            lost.ranges().to_vec()
+        };
+        Losses { current: unaccepted(&current), earlier: unaccepted(&earlier.without(&current)) }
+    }
+
+    /// The known damage, except what an operator has accepted. A sole voter keeps its damaged file.
+    pub fn unaccepted_damage(&self) -> Vec<OffsetRange> {
+        let damaged = Damage::of(&self.damage());
+        damaged.without(&self.shared().damaged_entries().accepted).ranges().to_vec()
+    }
+
+    /// The beginning of `lost`, as far as consumers may skip it. `lost` is the range at which a read has failed for good.
+    ///
+    /// A batch whose marker may be lost is never returned. Consumers skip it once the next loss after it is accepted.
+    pub fn accepted_loss(&self, lost: OffsetRange) -> Option<OffsetRange> {
+        let notes = self.shared().damaged_entries();
+        let accepted = notes.accepted.from(lost.first)?;
+        let hidden = notes.hidden.at(lost.first);
+        drop(notes);
+
+        if accepted.first <= lost.first {
+            return Some(OffsetRange { last: lost.last.min(accepted.last), ..lost });
+        }
+
+        let hidden = hidden?;
+        let Losses { current, earlier } = self.losses();
+        let precedes = |range: &OffsetRange| range.last >= lost.first && range.first < accepted.first;
+        if current.iter().chain(&earlier).any(precedes) {
+            return None;
+        }
+        Some(OffsetRange { last: lost.last.min(hidden.last), ..lost })
+    }
+
+    /// Notes why a read from the remote store has failed at `unreadable`. `lost` are the ranges that its object records as lost.
+    pub fn note_uploaded_loss(&self, unreadable: OffsetRange, lost: &[OffsetRange]) {
+        let lost = Damage::of(lost);
+        let mut notes = self.shared().damaged_entries();
+        if lost.at(unreadable.first).is_none() {
+            notes.hidden.mark(unreadable);
+        }
+        notes.uploaded_as_lost.add(&lost);
+    }
+
+    /// Whether the log is or was compacted.
+    pub fn is_compacted(&self) -> bool {
+        self.shared().clean.state().is_compacted
+    }
+
+    /// Whether any of these offsets belongs to a loss that must be accepted before it is uploaded.
+    pub(crate) fn awaits_acceptance(&self, range: OffsetRange) -> bool {
+        self.losses().current.iter().any(|lost| lost.first <= range.last && range.first <= lost.last)
+    }
+
+    /// The offsets that loss entries replace: those that need acceptance, and the others.
+    fn replaced(&self) -> (Damage, Damage) {
+        let all = self.segment_losses();
+        let mut flagged = Damage::default();
+        let mut others = Damage::default();
+        for range in all.replaced {
+            if all.flagged_ends.contains(&range.last.plus(1)) {
+                flagged.mark(range);
+            } else {
+                others.mark(range);
+            }
+        }
+        (flagged, others)
+    }
+
+    /// What all segments record together.
+    fn segment_losses(&self) -> SegmentLosses {
+        let segments = self.shared().segments();
+        let mut all = segments.active.indexes.outcomes().losses.clone();
+        for losses in segments.sealed.iter().filter_map(|sealed| sealed.losses.as_deref()) {
+            all.replaced.extend(&losses.replaced);
+            all.flagged_ends.extend(&losses.flagged_ends);
+            all.damaged.extend(&losses.damaged);
+        }
+        all
+    }
+}
+
+impl Log {
+    /// `false` if [`Reader::losses`] is certainly empty. It is cheap enough to call for every log once a second.
+    pub fn may_have_losses(&self) -> bool {
+        self.shared.has_sealed_losses()
+            || !self.active.contents.indexes.outcomes().losses.is_empty()
+            || self.shared.damaged_entries().has_losses()
+    }
+
+    /// Sets the offsets whose loss an operator has accepted.
+    pub fn set_accepted_losses(&self, ranges: &[OffsetRange]) {
+        self.shared.damaged_entries().accepted = Damage::of(ranges);
+    }
+
+    /// Makes a compacted log ask the other replicas for the records that its loss entries replace, before a read meets them.
+    pub fn note_replaced_as_missing(&self) {
+        let (flagged, _) = self.reader().replaced();
+        self.shared.damaged_entries().lose_all(flagged.ranges().iter().copied());
+    }
+
+    /// Adds the damage that [`Log::keep_damage`] has recorded. Call it when the log has been opened.
+    pub fn note_kept_damage(&self) {
+        let mut kept = Damage::of(&self.reader().segment_losses().damaged);
+        kept.forget_before(self.start.log_start);
+        if kept.ranges().is_empty() {
+            return;
+        }
+        self.shared.damage().add(&kept);
+        self.note_damaged_offsets(&self.shared.segments());
+    }
+
+    /// Whether every damaged entry is known to have no copy.
+    pub fn is_all_damage_given_up(&self) -> bool {
+        self.shared.damaged_entries().are_all_given_up()
+    }
+
+    /// Records a stretch's damage in its index file, so that the next start knows it. Without that file, the start finds the damage
+    /// by itself. But deleting the file would lose the markers that it lists.
+    pub(crate) fn keep_damage(&self, stretch: &Stretch, damaged: &[OffsetRange]) {
+        let header = self.header(stretch.sequence());
+        let Some(contents) = footer::read(&*self.fs, &self.dir, &header) else { return };
+        if contents.indexes.outcomes().losses.damaged != damaged {
+            contents.indexes.set_damaged(damaged);
+            footer::write(&*self.fs, &self.dir, &header, &contents);
+        }
+    }
+
+    /// Removes the index file of an intact stretch if it lists damage, as it does after an operator has restored the segment.
+    pub(crate) fn forget_kept_damage(&self, stretch: &Stretch) {
+        let header = self.header(stretch.sequence());
+        let Some(contents) = footer::read(&*self.fs, &self.dir, &header) else { return };
+        if !contents.holes.is_empty() || !contents.indexes.outcomes().losses.damaged.is_empty() {
+            // If it stays, the next start checks the segment again.
+            let _ = self.fs.remove_file(&paths::index_path(&self.dir, stretch.sequence()));
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Losses as a log derives them, and what an acceptance lets consumers skip.
+
+use bytes::Bytes;
+use caudal_broker_base::ids::Index;
+use caudal_proto::batch::Header;
+
+use super::*;
+use crate::frame::NEEDS_ACCEPTANCE;
+use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
+use crate::{Entry, Kind, Progress, ReadError, ReadLimit, Visibility};
+
+fn range(first: i64, last: i64) -> OffsetRange {
+    OffsetRange { first: Offset(first), last: Offset(last) }
+}
+
+/// The loss entry that replaces an entry. Release 0.7.0 writes no flag.
+fn replaced(entry: &Entry, flag: i64) -> Entry {
+    Entry {
+        kind: Kind::Loss,
+        base_offset: entry.next_offset(),
+        count: 0,
+        max_timestamp: flag,
+        payload: Bytes::copy_from_slice(&entry.base_offset.0.to_le_bytes()),
+        ..entry.clone()
+    }
+}
+
+/// The first offsets of the batches that a consumer receives, and the offset at which it stops.
+fn consume(rig: &Rig, visibility: Visibility) -> (Vec<i64>, i64) {
+    let reader = rig.log.reader();
+    let end = reader.written_end();
+    let mut received = Vec::new();
+    let mut from = Offset(0);
+    while from < end {
+        match reader.read_visible((from, end), ReadLimit::About(1), true, visibility) {
+            Ok(read) => {
+                received.extend(read.batches.iter().map(|batch| Header::parse(batch).unwrap().base_offset));
+                from = read.next_offset;
+            }
+            Err(ReadError::Damaged { first, last }) => {
+                let Some(skipped) = reader.accepted_loss(OffsetRange { first, last }) else { break };
+                from = skipped.last.plus(1);
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+    (received, from.0)
+}
+
+#[test]
+fn a_replica_derives_its_losses_from_the_entries_that_it_receives() {
+    for config in [BIG, SMALL] {
+        let mut rig = Rig::new(config);
+        let mut entries = Script::start().batches(8);
+        entries[1] = replaced(&entries[1], 0);
+        entries[4] = replaced(&entries[4], NEEDS_ACCEPTANCE);
+        assert!(!rig.log.may_have_losses());
+        rig.append(&entries);
+        rig.mark();
+
+        let expected = Losses { current: vec![range(12, 14)], earlier: vec![range(3, 5)] };
+        let check = |rig: &Rig| {
+            assert!(rig.log.may_have_losses());
+            assert_eq!(rig.log.reader().losses(), expected);
+            assert_eq!(consume(rig, Visibility::ALL), (vec![0], 3));
+            assert_eq!(rig.log.reader().losses(), expected, "after a read");
+        };
+        check(&rig);
+        rig.close();
+        rig.restart();
+        check(&rig);
+        rig.remove_indexes();
+        rig.restart();
+        check(&rig);
+    }
+}
+
+#[test]
+fn an_acceptance_covers_only_its_own_offsets() {
+    let mut rig = Rig::new(SMALL);
+    let mut entries = Script::start().batches(6);
+    for at in [1, 2, 4] {
+        entries[at] = replaced(&entries[at], NEEDS_ACCEPTANCE);
+    }
+    rig.append(&entries);
+    rig.mark();
+    assert_eq!(rig.log.reader().losses().current, [range(3, 8), range(12, 14)]);
+
+    rig.log.set_accepted_losses(&[range(3, 4)]);
+    assert_eq!(rig.log.reader().losses().current, [range(5, 8), range(12, 14)]);
+    assert_eq!(consume(&rig, Visibility::ALL), (vec![0], 5));
+
+    rig.log.set_accepted_losses(&[range(3, 8), range(12, 14)]);
+    assert_eq!(rig.log.reader().losses(), Losses::default());
+    assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 9, 15], 18));
+}
+
+#[test]
+fn an_accepted_loss_of_a_marker_does_not_let_the_next_commit_expose_its_batch() {
+    for config in [BIG, SMALL] {
+        let mut rig = Rig::new(config);
+        let mut script = Script::start();
+        // The lost marker at offset 1 may have aborted offset 0. The one at offset 9 commits offset 8.
+        let entries = [
+            script.transactional(1),
+            replaced(&script.marker(1), NEEDS_ACCEPTANCE),
+            script.batch(),
+            replaced(&script.batch(), NEEDS_ACCEPTANCE),
+            script.transactional(1),
+            script.marker(1),
+        ];
+        rig.append(&entries);
+        rig.mark();
+        assert_eq!(consume(&rig, Visibility::COMMITTED_RECORDS), (vec![], 0));
+        assert_eq!(rig.log.reader().losses().current, [range(1, 1), range(5, 7)]);
+        assert_eq!(rig.log.reader().losses().earlier, [], "the hidden batch is no loss of its own");
+
+        rig.log.set_accepted_losses(&[range(5, 7)]);
+        assert_eq!(consume(&rig, Visibility::COMMITTED_RECORDS), (vec![], 0), "another loss hides it");
+
+        rig.log.set_accepted_losses(&[range(1, 1), range(5, 7)]);
+        assert_eq!(consume(&rig, Visibility::COMMITTED_RECORDS), (vec![2, 8], 10));
+        assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 2, 8, 9], 10));
+    }
+}
+
+#[test]
+fn a_sole_voter_remembers_its_damage_until_the_file_is_restored() {
+    let mut rig = Rig::new(SMALL);
+    rig.append(&Script::start().batches(8));
+    rig.mark();
+    let intact = std::fs::read(rig.segment(2)).unwrap();
+    rig.damage(2, payload_at(rig.frames(2)[1].0) + 65, |bytes| bytes[0] ^= 4);
+    assert_eq!(consume(&rig, Visibility::ALL).1, 12);
+
+    // Only the first round has read the damaged batch.
+    for _ in 0..2 {
+        assert_eq!(rig.log.reader().losses(), Losses::default(), "the repair has not looked yet");
+        let stretch = rig.log.damaged_stretch(Index(u64::MAX), 0).unwrap();
+        rig.log.give_up(&stretch, 1);
+        assert!(rig.log.is_all_damage_given_up());
+        assert_eq!(rig.log.reader().losses().current, [range(12, 14)]);
+        rig.restart();
+        rig.log.note_kept_damage();
+    }
+
+    std::fs::write(rig.segment(2), intact).unwrap();
+    let stretch = rig.log.damaged_stretch(Index(u64::MAX), 0).unwrap();
+    assert!(matches!(rig.log.reader().repair(stretch, None).unwrap(), Progress::Whole));
+    rig.log.is_whole(&stretch);
+    rig.restart();
+    rig.log.note_kept_damage();
+    assert!(!rig.log.is_damaged() && !rig.log.may_have_losses());
+    assert_eq!(consume(&rig, Visibility::ALL).1, 24);
+}
+
+#[test]
+fn losses_in_the_remote_store_are_reported_once_a_read_has_met_them() {
+    let rig = Rig::new(SMALL);
+    let reader = rig.log.reader();
+    reader.note_uploaded_loss(range(2, 2), &[range(5, 7)]);
+    assert!(rig.log.may_have_losses());
+    assert_eq!(reader.losses(), Losses { current: vec![], earlier: vec![range(5, 7)] });
+    assert_eq!(reader.accepted_loss(range(2, 2)), None);
+
+    rig.log.set_accepted_losses(&[range(5, 7)]);
+    assert_eq!(reader.accepted_loss(range(2, 2)), Some(range(2, 2)));
+    assert_eq!(reader.accepted_loss(range(3, 3)), None, "no marker hides it");
+}
