@@ -368,6 +368,14 @@ pub enum Refusal {
         /// The last one.
         last: Offset,
     },
+    /// As `DataDamaged`, after an operator has accepted the loss.
+    #[error("offsets {first} to {last} are lost, and an operator has accepted that: continue after them")]
+    LossAccepted {
+        /// The first lost offset.
+        first: Offset,
+        /// The last one.
+        last: Offset,
+    },
     /// An object of a tiered topic is missing or damaged.
     #[error("offsets {first} to {last} cannot be read: {why}; restore it, or continue after these offsets")]
     ObjectDamaged {

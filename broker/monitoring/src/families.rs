@@ -120,6 +120,7 @@ families! {
     PRODUCERS Gauge "caudal_producers" "Producers whose state is kept, summed over all partitions";
     DAMAGED_RANGES Gauge "caudal_damaged_ranges" "Offset ranges known to be damaged, found at start-up or by a read";
     DAMAGED_OFFSETS Gauge "caudal_damaged_offsets" "Offsets in the damaged ranges";
+    LOST_OFFSETS Gauge "caudal_lost_offsets" "Offsets that no replica has, and whose loss has not been accepted";
 
     HIGH_WATERMARK Gauge "caudal_partition_high_watermark" "The high watermark known to this broker: the first offset that consumers cannot read yet";
     LOG_START Gauge "caudal_partition_log_start" "The log start offset: the first offset that consumers can read";

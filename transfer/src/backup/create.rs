@@ -22,6 +22,9 @@ use crate::migrate::Selection;
 use crate::tasks::{blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
+/// The prefix of the annotations with accepted losses. A restored topic has a gap there instead.
+const ACCEPTED_LOSSES: &str = "caudal.loss.";
+
 /// The prefix of the annotations in which a migration keeps its progress.
 pub(super) const MIGRATION_STATE: &str = "caudal.migrate.";
 
@@ -257,7 +260,8 @@ async fn describe(
                 }
             }
             let mut annotations = annotations.remove(&topic.name).unwrap_or_default();
-            annotations.retain(|name, _| !name.starts_with(MIGRATION_STATE));
+            annotations
+                .retain(|name, _| !name.starts_with(MIGRATION_STATE) && !name.starts_with(ACCEPTED_LOSSES));
             // A topic is marked as forwarded again only if its queue is restored.
             annotations.retain(|name, _| caudal_proto::delay::forwarder_of(name).is_none());
             let entry = Topic {

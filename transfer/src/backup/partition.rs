@@ -1,5 +1,6 @@
 //! Backs up one partition.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -47,6 +48,9 @@ pub(super) struct Copied {
 /// The batches of a fetch, or the damage that the partition has at its offset.
 type Fetched = Result<ExportedBatches, caudal_client::Error>;
 
+/// The last offset of each accepted loss that a copy has skipped, by its first offset.
+type Skipped = BTreeMap<i64, i64>;
+
 impl Job {
     pub(super) async fn run(self) -> Result<Copied, Error> {
         let (directory, previous) = (self.directory.clone(), self.previous);
@@ -61,7 +65,9 @@ impl Job {
         let copied = files.first().or(end).unwrap_or(0)..end.unwrap_or(0);
         let mut cursor = Cursor::new(copied, self.target, self.is_compacted);
         let (mut has_begun, mut recopies, mut empty_fetches) = (end.is_some(), 0, 0);
-        let (mut fetched, mut log_start) = (self.read(cursor.copied.end).await?, self.log_start);
+        let mut skipped = Skipped::new();
+        let (mut fetched, mut log_start) =
+            (self.read(cursor.copied.end, &mut skipped).await?, self.log_start);
         let damage = loop {
             let mut read = match fetched {
                 Ok(read) => read,
@@ -78,7 +84,7 @@ impl Job {
                 if recopies > RECOPIES_MAX {
                     return Err(Error::Outpaced { topic: self.topic, partition: self.partition });
                 }
-                fetched = self.read(cursor.copied.end).await?;
+                fetched = self.read(cursor.copied.end, &mut skipped).await?;
                 continue;
             }
             let (end, batches) = (cursor.copied.end, std::mem::take(&mut read.batches));
@@ -99,23 +105,45 @@ impl Job {
                 tokio::time::sleep(POLL).await;
             }
             (writer, fetched) = match is_large {
-                true => (write.await?, self.read(end).await?),
-                false => tokio::try_join!(write, self.read(end))?,
+                true => (write.await?, self.read(end, &mut skipped).await?),
+                false => tokio::try_join!(write, self.read(end, &mut skipped))?,
             };
         };
         let end = cursor.copied.end;
+        warnings.extend(self.describe_skipped(skipped, end));
         let start = if damage.is_some() { log_start.clamp(cursor.copied.start, end) } else { log_start };
         let entry = blocking(move || writer.flush().map(|()| writer.files().entry(start, end)));
         Ok(Copied { entry: entry.await?, warnings, damage })
     }
 
-    async fn read(&self, offset: i64) -> Result<Fetched, Error> {
-        match self.export.read(self.partition, offset, CHUNK_BYTES).await {
-            Err(cause) if cause.kind() != ErrorKind::Damaged => {
-                Err(Error::Fetch { topic: self.topic.clone(), partition: self.partition, cause })
+    /// Continues after losses that an operator has accepted, and adds them to `skipped`.
+    async fn read(&self, mut offset: i64, skipped: &mut Skipped) -> Result<Fetched, Error> {
+        loop {
+            let cause = match self.export.read(self.partition, offset, CHUNK_BYTES).await {
+                Ok(batches) => return Ok(Ok(batches)),
+                Err(cause) => cause,
+            };
+            if cause.kind() != ErrorKind::Damaged {
+                return Err(Error::Fetch { topic: self.topic.clone(), partition: self.partition, cause });
             }
-            fetched => Ok(fetched),
+
+            let Some((first, last)) = accepted_loss(&cause).filter(|(_, last)| *last >= offset) else {
+                return Ok(Err(cause));
+            };
+            skipped.insert(first, last);
+            offset = last.saturating_add(1);
         }
+    }
+
+    /// The warning about the accepted losses in a copy that ends at `end`.
+    fn describe_skipped(&self, mut skipped: Skipped, end: i64) -> Option<String> {
+        skipped.retain(|first, _| *first < end);
+        let (first, _) = skipped.first_key_value()?;
+        let (_, last) = skipped.last_key_value()?;
+        let count: i64 = skipped.iter().map(|(first, last)| last - first + 1).sum();
+        Some(self.warning(format!(
+            "the copy lacks {count} of the offsets from {first} to {last}, because an operator has accepted their loss"
+        )))
     }
 
     async fn write(
@@ -141,4 +169,11 @@ impl Job {
     fn warning(&self, text: String) -> String {
         format!("partition {} of topic {:?}: {text}", self.partition, self.topic)
     }
+}
+
+/// The first and the last offset of a damaged range, if an operator has accepted its loss.
+fn accepted_loss(error: &caudal_client::Error) -> Option<(i64, i64)> {
+    let metadata = error.metadata();
+    metadata.get("accepted")?;
+    Some((metadata.get("first_offset")?.parse().ok()?, metadata.get("last_offset")?.parse().ok()?))
 }

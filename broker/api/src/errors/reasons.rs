@@ -82,7 +82,9 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::UnknownLeaderEpoch { .. } => (Reason::UnknownLeaderEpoch, Again),
         Refusal::UnknownOutcome | Refusal::ControllerLost => (Reason::UnknownOutcome, Again),
         Refusal::OffsetOutOfRange { .. } => (Reason::OffsetOutOfRange, Wrong),
-        Refusal::DataDamaged { .. } | Refusal::ObjectDamaged { .. } => (Reason::DataDamaged, Operator),
+        Refusal::DataDamaged { .. } | Refusal::LossAccepted { .. } | Refusal::ObjectDamaged { .. } => {
+            (Reason::DataDamaged, Operator)
+        }
         Refusal::RemoteUnavailable { .. } => (Reason::RemoteUnavailable, Again),
         Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } => (Reason::DiskFull, Again),
         Refusal::Group(refusal) => of_group(refusal),
@@ -249,6 +251,12 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::DataDamaged { first, last } => {
             values([("first_offset", first as &dyn ToString), ("last_offset", last), ("storage", &"local")])
         }
+        Refusal::LossAccepted { first, last } => values([
+            ("first_offset", first as &dyn ToString),
+            ("last_offset", last),
+            ("storage", &"local"),
+            ("accepted", &true),
+        ]),
         Refusal::ObjectDamaged { first, last, .. } => {
             values([("first_offset", first as &dyn ToString), ("last_offset", last), ("storage", &"remote")])
         }

@@ -15,6 +15,7 @@ use super::positions::topic_of;
 use crate::RequestContext;
 use crate::budget::{Share, Sizing};
 use crate::limits::INFLATE_BYTES_MAX;
+use crate::records::skip_accepted_loss;
 
 /// Everything that a ready leader had at the offsets from the one that was read up to `to`. Only that proves a record's absence.
 #[derive(Debug, Default)]
@@ -176,7 +177,8 @@ impl RequestContext {
         (read.from < to).then(|| Chunk { to, removed: true, ..Chunk::default() })
     }
 
-    async fn chunk(&self, from: i64, result: v1::FetchResult) -> Result<Option<Chunk>, String> {
+    async fn chunk(&self, from: i64, mut result: v1::FetchResult) -> Result<Option<Chunk>, String> {
+        skip_accepted_loss(&mut result);
         let v1::FetchResult { batches, log_start, .. } = result;
         let is_plain = |batch: &Bytes| Header::parse(batch).is_ok_and(|it| it.codec() == Ok(Codec::None));
         let chunk = match (result.error, result.next_offset) {

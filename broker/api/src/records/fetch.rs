@@ -34,6 +34,7 @@ impl RequestContext {
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
             stops_in_aborted: true,
+            skips_accepted_losses: false,
             reads_followers: false,
         };
         let results = poll.items.iter().zip(poll.run().await).map(|(item, found)| {

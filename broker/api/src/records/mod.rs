@@ -1,5 +1,6 @@
 //! Writes and reads record batches, in partitions that this broker leads.
 
+mod accepted_losses;
 mod acknowledged;
 mod append;
 mod appender;
@@ -35,6 +36,7 @@ pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
 pub use caudal_broker_runtime::views::partition_view::Watch;
 pub use caudal_broker_runtime::views::watcher::Watcher;
 
+pub use self::accepted_losses::skip_accepted_loss;
 pub use self::append::Transaction;
 pub use self::appender::{Append, Appended, Appender};
 pub use self::downloads::Downloads;

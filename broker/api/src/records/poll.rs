@@ -13,6 +13,7 @@ use caudal_broker_state::Quota;
 use caudal_proto::batch::HEADER_BYTES;
 use tokio::time::sleep;
 
+use super::accepted_losses;
 use super::downloads::Downloads;
 use super::followers;
 use super::partition::PartitionHandle;
@@ -117,6 +118,8 @@ pub struct Poll<'a> {
     pub ahead: Option<&'a ReadAhead>,
     /// Whether the caller can move its client to the middle of an aborted range. Otherwise the whole range is read, in steps.
     pub stops_in_aborted: bool,
+    /// Whether an accepted loss is a gap. Otherwise it is an error that names the offsets, which Kafka's protocol cannot do.
+    pub skips_accepted_losses: bool,
     /// Whether partitions that this broker follows are read too.
     pub reads_followers: bool,
 }
@@ -400,7 +403,7 @@ impl Poll<'_> {
             && self.context.readers.is_disk_busy()
     }
 
-    /// Reads once, or else to the end of an aborted range if the client cannot stop in it.
+    /// Reads once, or else to the end of an accepted loss, or of an aborted range if the client cannot stop in it.
     async fn read_log(
         &self,
         wanted: &Wanted,
@@ -408,9 +411,22 @@ impl Poll<'_> {
         limit: ReadLimit,
     ) -> Result<Result<ReadBatches, ReadError>, Refusal> {
         let (readers, mut from) = (&self.context.readers, wanted.from);
+        let mut has_skipped = false;
         loop {
             let read = readers.read(&wanted.reader, (from, end), limit, self.visibility).await;
-            match read.map_err(|error| Refusal::Internal { why: error.to_string() })? {
+            let read = read.map_err(|error| Refusal::Internal { why: error.to_string() })?;
+            if let Err(error) = &read
+                && self.skips_accepted_losses
+                && let Some(lost) = accepted_losses::skippable(&wanted.reader, error)
+            {
+                from = lost.last.plus(1);
+                has_skipped = true;
+                if from >= end {
+                    return Ok(Ok(ReadBatches { has_omitted: true, ..ReadBatches::empty(end) }));
+                }
+                continue;
+            }
+            match read.map(|step| ReadBatches { has_omitted: step.has_omitted || has_skipped, ..step }) {
                 Ok(step) if !self.stops_in_aborted => {
                     let is_cut = step.omitted_bytes >= limits::READ_OMITTED_BYTES_MAX
                         || (step.omitted_bytes > 0 && step.next_offset < wanted.reader.local_start());

@@ -8,6 +8,7 @@ use caudal_broker_log::{ReadError, Reader, Visibility};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_runtime::views::partition_view::{PartitionState, PartitionView};
 
+use super::accepted_losses;
 use super::partition::PartitionHandle;
 use crate::RequestContext;
 use crate::topics::locate;
@@ -150,6 +151,9 @@ pub(crate) fn failure(
     from: Offset,
     error: ReadError,
 ) -> Failure {
+    if let Some(lost) = view.reader().and_then(|reader| accepted_losses::skippable(&reader, &error)) {
+        return Failure::Refused(Refusal::LossAccepted { first: lost.first, last: lost.last });
+    }
     if let ReadError::Damaged { first, last } = error {
         let lost = view.reader().and_then(|reader| reader.lost_at(first));
         let Some(lost) = lost else {

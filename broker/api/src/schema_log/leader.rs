@@ -142,6 +142,7 @@ impl RequestContext {
             quota_wait: Duration::ZERO,
             ahead: None,
             stops_in_aborted: true,
+            skips_accepted_losses: false,
             reads_followers: false,
         };
         match poll.run().await.pop() {

@@ -79,6 +79,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::UnknownOutcome,
         Refusal::OffsetOutOfRange { offset: Offset(9), log_start: Offset(0), high_watermark: Offset(1) },
         Refusal::DataDamaged { first: Offset(0), last: Offset(1) },
+        Refusal::LossAccepted { first: Offset(0), last: Offset(1) },
         Refusal::ObjectDamaged { first: Offset(0), last: Offset(1), why: why() },
         Refusal::RemoteUnavailable { why: why() },
         Refusal::DiskFull { bytes: 1, nodes: vec![NodeId(2)] },

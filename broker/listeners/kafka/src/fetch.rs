@@ -153,6 +153,7 @@ impl<'a> FetchCall<'a> {
             quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),
             stops_in_aborted: self.hides_markers(),
+            skips_accepted_losses: true,
             reads_followers: matches!(self.nearby, Some(Nearby::Here)),
         }
     }

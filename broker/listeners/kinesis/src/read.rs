@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::records::skip_accepted_loss;
 use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::batch::{Codec, Header};
 use caudal_proto::v1::list_offsets_item::At;
@@ -162,7 +163,14 @@ impl Read {
         };
         // The shard may have been closed meanwhile, and must not return the records of its children.
         let context = streams.context.with_partition_count(stream.topic.partition_count());
-        Ok(context.relay_fetch(request, streams.time_left()).await?.results.pop().ok_or(Refusal::TimedOut)?)
+        let mut result = context
+            .relay_fetch(request, streams.time_left())
+            .await?
+            .results
+            .pop()
+            .ok_or(Refusal::TimedOut)?;
+        skip_accepted_loss(&mut result);
+        Ok(result)
     }
 }
 

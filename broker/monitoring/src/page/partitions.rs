@@ -63,11 +63,16 @@ pub(super) fn write(
     writer: &mut Writer<'_>,
 ) -> fmt::Result {
     let (mut rows, mut ranges, mut offsets) = (Vec::new(), 0, 0);
+    let mut lost_offsets = 0;
     for view in broker.views.all() {
         let reader = view.reader();
-        for range in reader.iter().flat_map(|reader| reader.damage()) {
+        for range in reader.iter().flat_map(|reader| reader.unaccepted_damage()) {
             ranges += 1;
             offsets += range.last.0 - range.first.0 + 1;
+        }
+        let losses = reader.as_ref().map(|reader| reader.losses()).unwrap_or_default();
+        for range in losses.current.iter().chain(&losses.earlier) {
+            lost_offsets += range.last.0 - range.first.0 + 1;
         }
         let bytes = reader.map_or(0, |reader| reader.bytes());
         rows.push(Row { number: view.id.partition.to_string(), view, bytes });
@@ -75,6 +80,7 @@ pub(super) fn write(
     writer.one(&f::LOG_SIZE, rows.iter().map(|row| row.bytes).sum::<u64>() as f64)?;
     writer.one(&f::DAMAGED_RANGES, f64::from(ranges))?;
     writer.one(&f::DAMAGED_OFFSETS, offsets as f64)?;
+    writer.one(&f::LOST_OFFSETS, lost_offsets as f64)?;
     if detail == Detail::Topics {
         rows.clear();
     }

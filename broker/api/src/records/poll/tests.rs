@@ -54,6 +54,7 @@ fn poll_of(context: &RequestContext) -> Poll<'_> {
         quota_wait: Duration::ZERO,
         ahead: None,
         stops_in_aborted: true,
+        skips_accepted_losses: false,
         reads_followers: false,
     }
 }
