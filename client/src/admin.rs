@@ -13,6 +13,7 @@ mod group_state;
 mod group_wire;
 mod groups;
 mod import;
+mod losses;
 mod move_rate;
 mod nodes;
 mod placement;
@@ -46,6 +47,7 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use losses::PartitionLosses;
 pub use move_rate::NodeMoveRate;
 pub use nodes::{Demotion, NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};

@@ -83,7 +83,7 @@ pub use admin::{
     ReplicationProgress,
 };
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use admin::{Discarded, ExportedBatches, FormatLevel, PartitionStorage, TopicExport};
+pub use admin::{Discarded, ExportedBatches, FormatLevel, PartitionLosses, PartitionStorage, TopicExport};
 pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueForwarding,
     QueueHolder, QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals,

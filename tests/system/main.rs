@@ -42,6 +42,7 @@ mod kinesis;
 mod leftovers;
 mod links;
 mod load_balancer;
+mod losses;
 mod memory;
 mod migrate;
 mod missing_segments;

@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
 
-const EFFECT: &str = "deleted keys may reappear, and other keys may have an older value or none";
+pub(super) const EFFECT: &str = "deleted keys may reappear, and other keys may have an older value or none";
 
 #[derive(Serialize)]
 struct Document<'a> {

@@ -1,5 +1,6 @@
 //! `caudal cluster`: brokers, the location of partitions, and moving them.
 
+mod accept_loss;
 mod balancer;
 mod change;
 pub(crate) mod health;
@@ -74,6 +75,7 @@ enum Verb {
     Undrain(change::UndrainArgs),
     Remove(remove::Args),
     Recover(recover::Args),
+    AcceptLoss(accept_loss::Args),
     Rebuild(rebuild::Args),
     Scrub(scrub::Args),
     Upgrade(upgrade::Args),
@@ -100,6 +102,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Undrain(args) => change::run_drain(context, args.node, false).await,
         Verb::Remove(args) => remove::run(context, args).await,
         Verb::Recover(args) => recover::run(context, args).await,
+        Verb::AcceptLoss(args) => accept_loss::run(context, args).await,
         Verb::Rebuild(args) => rebuild::run(context, args),
         Verb::Scrub(args) => scrub::run(context, args).await,
         Verb::Upgrade(args) => upgrade::run(context, args).await,

@@ -190,7 +190,8 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
         "DrainNode RemoveNode UpgradeCluster CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
             .split(' ');
     let changes = changes.chain("ConfigureBalancer PinPartitions CancelRemoval HoldBalancer".split(' '));
-    let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
+    let moves =
+        "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets AcceptLoss".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
         call("ListOutdatedNodes", &[], ()),
@@ -205,6 +206,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
             &[on_cluster(Alter)],
             with!(v1::VerifyRemotePartitionRequest { topic: TOPIC }),
         ),
+        call("DescribeLosses", &[on_cluster(Describe)], with!(v1::DescribeLossesRequest { topic: TOPIC })),
         call("DescribeBalancer", &[on_cluster(Describe)], ()),
         call("MoveRate", &[on_cluster(Alter)], with!(v1::MoveRateRequest { reset: true })),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),

@@ -113,7 +113,10 @@ fn records_are_given_up_only_if_no_broker_can_have_them() {
             wait::that(plan, |plan| plan.json_or_null()["skipped"][0]["last_offset"] == 6)
         });
     }
-    wait::until("it is accepted", || wait::contains(cluster.run(recover("--yes")).stdout, "no replica has"));
+    wait::until("it is accepted", || {
+        let accepted = cluster.run(format!("cluster accept-loss {TOPIC}:0 --yes"));
+        wait::contains(accepted.stdout, "deleted keys may reappear")
+    });
     write(&cluster, "e first-e\n");
     assert_eq!(read(&cluster, &[]), "7 e=first-e\n");
     cluster.wait_until_healthy();

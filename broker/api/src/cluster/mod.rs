@@ -6,6 +6,7 @@ pub(crate) mod control;
 mod demotions;
 mod describe;
 mod levels;
+mod losses;
 mod lost_offsets;
 pub(crate) mod members;
 mod move_rate;

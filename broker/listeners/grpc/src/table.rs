@@ -106,6 +106,8 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(TRANSFER_LEADER, Cluster(Alter), async |api, it| api.transfer_leader(it).await.map(empty)),
         unary(RECOVER_PARTITION, Cluster(Alter), async |api, it| api.recover_partition(it).await),
         unary(SKIP_LOST_OFFSETS, Cluster(Alter), async |api, it| api.skip_lost_offsets(it).await),
+        unary(DESCRIBE_LOSSES, Cluster(Describe), async |api, it| api.describe_losses(it).await),
+        unary(ACCEPT_LOSS, Cluster(Alter), async |api, it| api.accept_loss(it).await),
         unary(LIST_REMOTE_TOPICS, Cluster(Describe), async |api, _| api.list_remote_topics().await),
         unary(RECOVER_REMOTE_TOPIC, Cluster(Alter), async |api, it| api.recover_remote_topic(it).await),
         unary(VERIFY_REMOTE_PARTITION, Cluster(Alter), async |api, it| api.verify_remote_partition(it).await),

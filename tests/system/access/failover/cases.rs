@@ -124,6 +124,8 @@ fn on_the_cluster() -> Vec<Case> {
         case(HOLD_BALANCER, Default::default()),
         case(RECOVER_PARTITION, recovery).rejected(Reason::UnknownTopic),
         case(SKIP_LOST_OFFSETS, with!(v1::SkipLostOffsetsRequest { topic: READ, accept_loss: true })),
+        case(DESCRIBE_LOSSES, with!(v1::DescribeLossesRequest { topic: READ })),
+        case(ACCEPT_LOSS, with!(v1::AcceptLossRequest { topic: READ })).rejected(Reason::InvalidArgument),
     ]
 }
 

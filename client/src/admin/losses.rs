@@ -1,0 +1,77 @@
+//! Lists the records of a partition that no replica has any more, and accepts their loss.
+
+use bytes::Bytes;
+use caudal_proto::{methods, v1 as wire};
+
+use super::Admin;
+use crate::error::Error;
+use crate::topic::TopicId;
+use crate::topic_wire::topic_id;
+
+/// The result of [`Admin::partition_losses`]. Each range is a first and a last offset, and the ranges are in ascending order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionLosses {
+    /// The topic's name.
+    pub topic: String,
+    /// The topic's id.
+    pub topic_id: TopicId,
+    /// The partition.
+    pub partition: i32,
+    /// The lost offsets that have not been accepted.
+    pub lost: Vec<(i64, i64)>,
+    /// Those that have. A compacted partition lists none, because they become an ordinary gap.
+    pub accepted: Vec<(i64, i64)>,
+    /// Damaged offsets that may still be repaired. They cannot be accepted.
+    pub repairing: Vec<(i64, i64)>,
+    /// Whether the partition is or was compacted.
+    pub compacted: bool,
+    /// The brokers whose replicas could not be asked.
+    pub silent_nodes: Vec<i32>,
+}
+
+impl Admin {
+    /// The records of a partition that no replica has any more.
+    ///
+    /// # Errors
+    /// `NotFound`; `Unsupported` before release 0.8.0; `Invalid` if no replica responds, or if the partition is compacted and a
+    /// broker that may have the records is down.
+    pub async fn partition_losses(&self, topic: &str, partition: i32) -> Result<PartitionLosses, Error> {
+        let request = wire::DescribeLossesRequest { topic: topic.to_owned(), partition, own: false };
+        let response = self.client().call(methods::DESCRIBE_LOSSES, request).await?;
+        Ok(PartitionLosses {
+            topic: topic.to_owned(),
+            topic_id: topic_id(&response.topic_id)?,
+            partition,
+            lost: pairs(&response.lost),
+            accepted: pairs(&response.accepted),
+            repairing: pairs(&response.repairing),
+            compacted: response.compacted,
+            silent_nodes: response.silent_node_ids,
+        })
+    }
+
+    /// Accepts the loss of the offsets in [`PartitionLosses::lost`], and of no others. Kafka consumers, queues and backups then
+    /// continue after them, while this SDK's consumers still get `Damaged` with the range. No replica is discarded.
+    ///
+    /// In a compacted partition the offsets become an ordinary gap, as with [`Admin::skip_lost_offsets`].
+    ///
+    /// # Errors
+    /// `NotFound` if the topic has been deleted or recreated; `Invalid` if some of the offsets are not lost, or if a compacted
+    /// partition has lost further ones; `Denied`; or there is no controller.
+    pub async fn accept_loss(&self, losses: &PartitionLosses) -> Result<(), Error> {
+        let range =
+            |&(first_offset, last_offset): &(i64, i64)| wire::OffsetRange { first_offset, last_offset };
+        let request = wire::AcceptLossRequest {
+            topic: losses.topic.clone(),
+            partition: losses.partition,
+            topic_id: Bytes::copy_from_slice(losses.topic_id.as_bytes()),
+            ranges: losses.lost.iter().map(range).collect(),
+        };
+        self.client().call(methods::ACCEPT_LOSS, request).await.map(drop)
+    }
+}
+
+fn pairs(ranges: &[wire::OffsetRange]) -> Vec<(i64, i64)> {
+    ranges.iter().map(|range| (range.first_offset, range.last_offset)).collect()
+}
