@@ -247,8 +247,9 @@ fn gaps(seen: &GroupHistory<'_>) -> Option<String> {
     let each: Vec<String> = each.collect();
     (!each.is_empty()).then(|| {
         format!(
-            "There is a gap in the offsets of {}: records may have been lost there. The group continues after \
-             the gap.",
+            "There is a gap in the offsets of {}: records may have been lost there. If `caudal cluster health` \
+             reports them as lost, Kafka consumers stop there until you run `caudal cluster accept-loss`. Otherwise they \
+             continue after the gap.",
             list(&each)
         )
     })

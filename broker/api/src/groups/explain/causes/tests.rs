@@ -211,7 +211,15 @@ fn a_gap_after_the_committed_offset_is_named() {
     };
     let compacted = PartitionLag { partition: 2, is_gap_expected: true, ..in_gap.clone() };
     let now = group(vec![], vec![in_gap, partition(1, "", 7, 9), compacted]);
-    check(&now, &[], "no_members", &["gap in the offsets of orders:0 from 50 to 1,000,039:"]);
+    check(
+        &now,
+        &[],
+        "no_members",
+        &[
+            "gap in the offsets of orders:0 from 50 to 1,000,039:",
+            "until you run `caudal cluster accept-loss`",
+        ],
+    );
 }
 
 #[test]
