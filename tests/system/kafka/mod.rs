@@ -8,6 +8,7 @@ mod idle_partitions;
 mod isolation;
 mod metadata;
 mod overload;
+mod sequence_gaps;
 mod share_groups;
 mod slow_clients;
 mod stalled_leader;

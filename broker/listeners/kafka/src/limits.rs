@@ -45,7 +45,11 @@ pub(super) const ELEMENT_MEMORY_BYTES: usize = 256;
 pub(super) const UNWRITTEN_BATCHES_MAX: usize = 2 * PRODUCE_IN_FLIGHT_MAX;
 
 /// The batches that an idempotent producer sends to one partition without waiting for a response.
-pub(super) const IDEMPOTENT_BATCHES_IN_FLIGHT: u8 = 5;
+pub(super) const IDEMPOTENT_BATCHES_IN_FLIGHT: usize = 5;
+
+/// For how many pairs of a producer and a partition a connection remembers retriable errors, at least: one for each batch in flight.
+/// It keeps at most twice as many.
+pub(super) const RETRYING_PRODUCERS_KEPT: usize = PRODUCE_IN_FLIGHT_MAX;
 
 /// The longest throttle time for the quota of fetched bytes, so that clients which ignore it do not time out. Fetches return no
 /// records until the user is within its quota again.

@@ -21,7 +21,7 @@ use super::connection::Closed;
 use super::first_sequences::{FirstSequences, Position, topic_key};
 use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MESSAGES_MAX, PRODUCE_MS_MAX};
 use super::old_requests::OldRequest;
-use super::sequence_gaps::Refused;
+use super::sequence_gaps::{BatchSequence, SequenceGaps};
 use super::throttle::{self, Throttle};
 use super::{Kafka, codes};
 use crate::{topic_lookup, transactions};
@@ -45,7 +45,7 @@ pub(super) struct Produces {
     /// Created for the first batch: most connections never produce.
     appender: Option<Appender<BatchKey>>,
     pending: Pending,
-    refused: Refused,
+    gaps: SequenceGaps,
     first_sequences: FirstSequences,
     pub(super) streak: Streak,
 }
@@ -111,7 +111,6 @@ impl Produces {
             since_micros,
             due_micros: since_micros + 1000 * timeout_ms.max(PRODUCE_LOCAL_MS),
             replicas_due_micros: since_micros + 1000 * timeout_ms,
-            answered_before: self.pending.answered(),
             open: 0,
             rejected: 0,
             topics: 0,
@@ -154,7 +153,7 @@ impl Produces {
                 ErrorCode::INVALID_REQUIRED_ACKS
             };
             let result = PartitionResult { index, error_code, base_offset: -1, ..PartitionResult::default() };
-            let place = self.pending.push_result(result);
+            let place = self.pending.push_result(result, BatchSequence::of(&batch));
             let Some(acks) = shared.acks else { continue };
 
             let view = topic_lookup::view(&kafka.context, &found, index);
@@ -234,10 +233,6 @@ impl Produces {
         if request.acks == Acks::None {
             return Err(refusal.into());
         }
-        let refusal = match id {
-            Some(id) => self.refused.answer(id, (place.request, request.answered_before), refusal),
-            None => refusal,
-        };
         refuse(result, request.version, kafka, (id, view), &refusal, &mut request.node_endpoints);
         request.rejected += 1;
         if request.rejected > PRODUCE_MESSAGES_MAX {
@@ -296,10 +291,7 @@ impl Produces {
                 return;
             }
             kafka.context.meter().kafka.answered(Api::Produce as i16, now_micros - request.since_micros);
-            self.pending.respond_to_oldest(output);
-        }
-        if self.appender.as_ref().is_none_or(|appender| appender.in_flight() == 0) {
-            self.refused.clear();
+            self.pending.respond_to_oldest(&mut self.gaps, output);
         }
     }
 }

@@ -1,76 +1,133 @@
-//! Handles batches that follow a refused one: an idempotent producer sends them before it learns of the refusal.
+//! Makes a gap in a producer's sequence retriable if a retriable error on the same connection has caused it (ADR 84).
 //!
-//! They leave a gap in its sequence, or are the first batches of it that a new leader sees. That is no mistake: the producer
-//! must send all of them again in order. If it were told of the gap, some clients would fail for good.
+//! A producer sends several batches before it reads the first response. If one is rejected, the later ones leave a gap, although
+//! the producer is about to send all of them again. After `OUT_OF_ORDER_SEQUENCE_NUMBER`, some clients fail for good. librdkafka
+//! raises its epoch, and then writes the unacknowledged batches of its other partitions a second time.
+//!
+//! The rule: a gap is retriable if an earlier batch got a retriable error *since the last response to this batch*. Producers retry
+//! in order, so a batch that returns without its predecessor is the oldest one that the producer has, and its gap is real.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
-use caudal_broker_api::errors::{Advice, Refusal, classify};
-use caudal_broker_api::topics::PartitionId;
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::produce::PartitionResult;
+use caudal_proto::batch::Header;
+use uuid::Uuid;
 
-use crate::limits::IDEMPOTENT_BATCHES_IN_FLIGHT;
+use crate::limits::{IDEMPOTENT_BATCHES_IN_FLIGHT, RETRYING_PRODUCERS_KEPT};
 
-/// The temporary refusals of one connection.
-#[derive(Debug, Default)]
-pub(super) struct Refused {
-    /// For each partition, the last request whose batch got one.
-    last: BTreeMap<PartitionId, u64>,
-    /// How many more batches may have been sent while validation waited for the registry. The connection was not read meanwhile.
-    unread: BTreeMap<PartitionId, u8>,
+/// The errors of `Produce` after which clients send the same batch again.
+const RETRIABLE: [ErrorCode; 10] = [
+    ErrorCode::CORRUPT_MESSAGE,
+    ErrorCode::FENCED_LEADER_EPOCH,
+    ErrorCode::KAFKA_STORAGE_ERROR,
+    ErrorCode::LEADER_NOT_AVAILABLE,
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    ErrorCode::REQUEST_TIMED_OUT,
+    ErrorCode::UNKNOWN_LEADER_EPOCH,
+    ErrorCode::UNKNOWN_TOPIC_ID,
+    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+];
+
+/// The place of a batch in its producer's sequence.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BatchSequence {
+    producer_id: i64,
+    epoch: i16,
+    first: i32,
 }
 
-impl Refused {
-    /// The refusal to answer a batch with. Its request has this `number`, and `told` requests had been answered when it began.
-    pub(super) fn answer(
-        &mut self,
-        partition: PartitionId,
-        (number, told): (u64, u64),
-        refusal: Refusal,
-    ) -> Refusal {
-        if matches!(refusal, Refusal::ValidationUnavailable { .. }) {
-            self.unread.insert(partition, IDEMPOTENT_BATCHES_IN_FLIGHT - 1);
+impl BatchSequence {
+    /// `None` unless the batch is from an idempotent producer.
+    pub(super) fn of(batch: &[u8]) -> Option<BatchSequence> {
+        let header = Header::parse(batch).ok().filter(Header::has_producer)?;
+        Some(BatchSequence {
+            producer_id: header.producer_id,
+            epoch: header.producer_epoch,
+            first: header.base_sequence,
+        })
+    }
+}
+
+/// One epoch of a producer in one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    /// A hash of the name and the id in the request. The broker may not know the topic yet.
+    topic: u64,
+    partition: i32,
+    producer_id: i64,
+    epoch: i16,
+}
+
+/// The batches of one connection whose last response was a retriable error.
+///
+/// The values are their first sequence numbers, in the order of the responses. An entry stays if its producer retries on another
+/// broker, so there are two generations: when `recent` is full, it replaces `older`.
+#[derive(Debug, Default)]
+pub(super) struct SequenceGaps {
+    recent: BTreeMap<Key, Vec<i32>>,
+    older: BTreeMap<Key, Vec<i32>>,
+}
+
+impl SequenceGaps {
+    /// Notes the result of a batch, and changes a gap that is not real to a retriable error. It must be called in the order of
+    /// the responses, which is that of the requests: shards can report their outcomes in another one.
+    pub(super) fn review(&mut self, topic: (&str, Uuid), batch: BatchSequence, result: &mut PartitionResult) {
+        if result.error_code == ErrorCode::NONE && self.recent.is_empty() && self.older.is_empty() {
+            return;
         }
-        let is_behind = self.last.get(&partition).is_some_and(|before| told <= *before);
-        let refusal = match refusal {
-            Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. }
-                if is_behind || self.was_unread(partition) =>
-            {
-                Refusal::LeaderNotReady
+        let mut hasher = DefaultHasher::new();
+        topic.hash(&mut hasher);
+        let BatchSequence { producer_id, epoch, first } = batch;
+        let key = Key { topic: hasher.finish(), partition: result.index, producer_id, epoch };
+        let mut rejected = self.recent.remove(&key).or_else(|| self.older.remove(&key)).unwrap_or_default();
+
+        let mut rejected_since = rejected.iter().rev().take_while(|other| **other != first);
+        if result.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+            && rejected_since.any(|other| is_before(*other, first))
+        {
+            result.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            // Only some results of a request have a message.
+            if let Some(message) = &mut result.error_message {
+                *message =
+                    "an earlier batch of this producer was rejected: retry its batches, the oldest first"
+                        .into();
             }
-            refusal => refusal,
-        };
-        if matches!(classify(&refusal).1, Advice::Again | Advice::Elsewhere) {
-            self.last.insert(partition, number);
         }
-        refusal
+
+        if RETRIABLE.contains(&result.error_code) {
+            rejected.retain(|other| *other != first);
+            if rejected.len() == IDEMPOTENT_BATCHES_IN_FLIGHT {
+                rejected.remove(0);
+            }
+            rejected.push(first);
+        } else {
+            // The producer does not send this batch or an earlier one again.
+            rejected.retain(|other| is_before(first, *other));
+        }
+        self.keep(key, rejected);
     }
 
-    fn was_unread(&mut self, partition: PartitionId) -> bool {
-        let Some(left) = self.unread.remove(&partition) else { return false };
-        self.unread.extend((left > 1).then_some((partition, left - 1)));
-        true
+    fn keep(&mut self, key: Key, rejected: Vec<i32>) {
+        if rejected.is_empty() {
+            return;
+        }
+        if self.recent.len() >= RETRYING_PRODUCERS_KEPT {
+            self.older = std::mem::take(&mut self.recent);
+        }
+        self.recent.insert(key, rejected);
     }
+}
 
-    /// Called when all requests are answered and nothing is under way.
-    pub(super) fn clear(&mut self) {
-        self.last.clear();
-    }
+/// Sequence numbers start again at 0 after the largest, so the shorter distance decides.
+fn is_before(one: i32, other: i32) -> bool {
+    let distance = other.wrapping_sub(one) & i32::MAX;
+    (1..=i32::MAX / 2).contains(&distance)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_was_sent_before_its_producer_knew_better_is_to_be_sent_again() {
-        let (mut refused, id) = (Refused::default(), PartitionId::CONTROL);
-        let gap = || Refusal::OutOfOrderSequence { producer_id: 7, sequence: 5, expected: 0 };
-        let full = || Refusal::Throttled { limit: "bytes" };
-        assert_eq!(refused.answer(id, (0, 0), gap()), gap(), "nothing was refused before it");
-        assert_eq!(refused.answer(id, (1, 0), full()), full());
-        for behind in [(2, 0), (3, 2)] {
-            assert_eq!(refused.answer(id, behind, gap()), Refusal::LeaderNotReady, "{behind:?}");
-        }
-        assert_eq!(refused.answer(id, (4, 4), gap()), gap(), "its producer had heard of all of them");
-    }
-}
+mod model;
+#[cfg(test)]
+mod tests;

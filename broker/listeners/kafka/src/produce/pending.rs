@@ -19,12 +19,14 @@ use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::produce::{PartitionResult, Response, TopicResult};
 use uuid::Uuid;
 
+use crate::sequence_gaps::{BatchSequence, SequenceGaps};
+
 /// Requests and results are numbered from the beginning of the connection.
 #[derive(Default)]
 pub(super) struct Pending {
     requests: VecDeque<PendingRequest>,
     topics: VecDeque<PendingTopic>,
-    results: VecDeque<PartitionResult>,
+    results: VecDeque<(PartitionResult, Option<BatchSequence>)>,
     /// The numbers of the first ones in the queues.
     first: Place,
 }
@@ -32,7 +34,7 @@ pub(super) struct Pending {
 /// The number of a request, and that of one of its results.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Place {
-    pub(super) request: u64,
+    request: u64,
     result: u64,
 }
 
@@ -46,8 +48,6 @@ pub(super) struct PendingRequest {
     pub(super) due_micros: u64,
     /// The same, if one of them waits for other replicas.
     pub(super) replicas_due_micros: u64,
-    /// How many requests had been answered when this one began.
-    pub(super) answered_before: u64,
     /// Batches without an outcome.
     pub(super) open: usize,
     /// Batches with an error.
@@ -88,9 +88,9 @@ impl Pending {
     }
 
     /// Adds a result to the newest topic.
-    pub(super) fn push_result(&mut self, result: PartitionResult) -> Place {
+    pub(super) fn push_result(&mut self, result: PartitionResult, sequence: Option<BatchSequence>) -> Place {
         self.topics.back_mut().expect("invariant: a topic is there before its results").results += 1;
-        self.results.push_back(result);
+        self.results.push_back((result, sequence));
         let last = |first: u64, count: usize| first + count as u64 - 1;
         Place {
             request: last(self.first.request, self.requests.len()),
@@ -101,11 +101,11 @@ impl Pending {
     /// `None` if the request has been answered, which it was if it timed out.
     pub(super) fn get_mut(&mut self, place: Place) -> Option<(&mut PendingRequest, &mut PartitionResult)> {
         let request = self.requests.get_mut(place.request.checked_sub(self.first.request)? as usize)?;
-        Some((request, &mut self.results[(place.result - self.first.result) as usize]))
+        Some((request, &mut self.results[(place.result - self.first.result) as usize].0))
     }
 
     /// Removes the oldest request, and appends its response if its producer wants one.
-    pub(super) fn respond_to_oldest(&mut self, output: &mut Output) {
+    pub(super) fn respond_to_oldest(&mut self, gaps: &mut SequenceGaps, output: &mut Output) {
         // The results of the thread's last response, for their memory.
         thread_local!(static TOPICS: Cell<Vec<TopicResult>> = const { Cell::new(Vec::new()) });
         let request = self.requests.pop_front().expect("invariant: only a pending request is answered");
@@ -113,9 +113,15 @@ impl Pending {
         let mut responses = TOPICS.take();
         responses.resize_with(request.topics, TopicResult::default);
         for (response, topic) in responses.iter_mut().zip(self.topics.drain(..request.topics)) {
+            response.partition_responses.reserve(topic.results);
+            for (mut result, sequence) in self.results.drain(..topic.results) {
+                if let Some(sequence) = sequence {
+                    gaps.review((&topic.name, topic.id), sequence, &mut result);
+                }
+                response.partition_responses.push(result);
+            }
             response.name = topic.name;
             response.topic_id = topic.id;
-            response.partition_responses.extend(self.results.drain(..topic.results));
             response.partition_responses.free_excess();
             self.first.result += topic.results as u64;
         }
