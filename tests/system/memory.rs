@@ -151,6 +151,7 @@ async fn idle_senders_and_greedy_producers_fit_the_smallest_container() {
     let sockets_mib = 64 + u64::from(count) / 4;
     assert!((1..sockets_mib).contains(&peak.sockets), "{peak:?}");
     assert!(scrape(&stage)["caudal_connections_accepted_total"] > f64::from(count));
+    assert!(!stage.broker.log().contains("connection is closed: throttled"), "Kafka producers must wait");
 }
 
 #[tokio::test(flavor = "multi_thread")]

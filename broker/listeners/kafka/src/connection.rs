@@ -64,6 +64,8 @@ pub(super) enum Closed {
          authentication"
     )]
     TooLargeForLogin { bytes: usize },
+    #[error("the client has sent a part of a request, and then nothing for stall_timeout_ms")]
+    Stalled,
     /// The socket failed.
     #[error("{0}")]
     Socket(#[from] io::Error),

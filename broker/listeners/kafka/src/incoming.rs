@@ -50,7 +50,7 @@ impl Incoming {
         &mut self.bytes
     }
 
-    /// Reads what has arrived, or waits for it. Returns 0 at the end of the stream, or if the client is silent for too long.
+    /// Reads what has arrived, or waits for it. Returns 0 at the end of the stream, or if the client is idle for too long.
     pub(super) async fn read(
         &mut self,
         context: &RequestContext,
@@ -58,16 +58,26 @@ impl Incoming {
         partial: &mut Partial,
         alarm: &mut Alarm,
     ) -> Result<usize, Closed> {
+        let silence = silence(self.bytes.len(), io.stall_timeout());
+        if self.request_size() > READ_BYTES {
+            // The budgets are checked when the bytes are there. They could be full by the end of this wait.
+            let deadline = alarm.after(silence);
+            tokio::select! {
+                biased;
+                ready = io.readable() => ready?,
+                () = alarm.at(deadline) => return Err(Closed::Stalled),
+            }
+        }
         tokio::select! {
             biased;
             may = partial.may_grow(context, self.request_size()) => may?,
             () = io.ended() => return Ok(0),
         }
-        let deadline = alarm.after(silence(self.bytes.len(), io.stall_timeout()));
+        let deadline = alarm.after(silence);
         tokio::select! {
             biased;
             read = self.read_some(io, usize::MAX) => Ok(read?),
-            () = alarm.at(deadline) => Ok(0),
+            () = alarm.at(deadline) => if self.bytes.is_empty() { Ok(0) } else { Err(Closed::Stalled) },
         }
     }
 

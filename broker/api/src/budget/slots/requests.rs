@@ -46,17 +46,22 @@ impl RequestSlot {
     }
 
     async fn wait_for_permit(&self, bytes: usize) -> Option<ReadPermit> {
-        // A complete request adds to the writes. They end without any further request, so this wait blocks no other.
-        have_room([&self.slots.writes]).await;
-        if !self.share.partial.is_full() && !self.slots.requests.is_full() {
-            return None;
-        }
         let memory = &self.share.memory;
-        tokio::select! {
-            biased;
-            Some(permit) = self.slots.clients.reserve(memory, bytes) => Some(permit),
-            permit = self.slots.clients.admit_large(memory, bytes) => Some(permit),
-            () = have_room([&self.share.partial, &self.slots.requests]) => None,
+        loop {
+            // A complete request adds to the writes. They end without any further request, so this wait blocks no other.
+            have_room([&self.slots.writes]).await;
+            if !self.share.partial.is_full() && !self.slots.requests.is_full() {
+                return None;
+            }
+            let permit = tokio::select! {
+                biased;
+                Some(permit) = self.slots.clients.reserve(memory, bytes) => permit,
+                permit = self.slots.clients.admit_large(memory, bytes) => permit,
+                () = have_room([&self.share.partial, &self.slots.requests]) => continue,
+            };
+            // The requests that had the permits before may have filled the budget for writes.
+            have_room([&self.slots.writes]).await;
+            return Some(permit);
         }
     }
 
@@ -361,6 +366,29 @@ mod tests {
         assert!(is_pending(second.may_grow(largest)).await);
         one.writes.release(1);
         assert!(second.may_grow(largest).await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_request_that_has_waited_for_a_permit_still_waits_for_the_writes() {
+        for is_budget_freed in [false, true] {
+            let [shard, _] = small_shards();
+            let largest = limits::BATCH_BYTES_CEILING;
+            let [first, second] = [1, 2].map(|host| shard.take(&origin(host)).unwrap());
+            first.holds(shard.clients.sizes.unreserved_requests.broker).unwrap();
+            let mut permit = first.may_grow(largest).await;
+            let mut waiting = std::pin::pin!(second.may_grow(largest));
+            assert!(is_pending(&mut waiting).await);
+
+            shard.writes.add(shard.clients.sizes.writes);
+            if is_budget_freed {
+                first.holds(0).unwrap();
+            } else {
+                drop(permit.take());
+            }
+            assert!(is_pending(&mut waiting).await, "{is_budget_freed}");
+            shard.writes.release(1);
+            assert_eq!(waiting.await.is_none(), is_budget_freed);
+        }
     }
 
     #[test]
