@@ -37,7 +37,7 @@ use caudal_proto::{methods, v1 as wire};
 
 pub use balancer::{BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait};
 pub use cluster::{
-    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ReplicaState,
+    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ProblemReport, ReplicaState,
 };
 pub use credentials::Credential;
 pub use export::{ExportedBatches, TopicExport};

@@ -72,10 +72,10 @@ pub use admin::schemas::{
 pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
-    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, Quota, Recovery,
-    RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SaslPlaintext, SeekTo,
-    SoughtPartition, ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
-    TransactionState, User, UserBuilder, UserKey,
+    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, ProblemReport,
+    Quota, Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule,
+    SaslPlaintext, SeekTo, SoughtPartition, ToleratedClient, TopicBuilder, TopicPartitions,
+    TransactionDescription, TransactionList, TransactionState, User, UserBuilder, UserKey,
 };
 pub use admin::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,

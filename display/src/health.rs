@@ -74,6 +74,23 @@ pub fn add_reported(problems: &mut Vec<Problem>, reported: impl IntoIterator<Ite
     }
 }
 
+/// Adds the replicas that are not known to be healthy yet, unless there is another problem. That one is usually their cause, and
+/// makes the cluster unhealthy anyway.
+pub fn add_pending(problems: &mut Vec<Problem>, pending: impl IntoIterator<Item = v1::Problem>) {
+    if !problems.iter().all(Problem::is_warning) {
+        return;
+    }
+    for one in pending {
+        let subject = match (&*one.kind, &*one.subject) {
+            (_, "") => format!("node {}", one.node_id),
+            // As for a replica that its leader reports.
+            ("behind", _) => one.subject,
+            _ => format!("{} on node {}", one.subject, one.node_id),
+        };
+        problems.push(problem(&one.kind, subject, one.text));
+    }
+}
+
 /// If the responding broker has a fault, removes the problems for which it would blame the others.
 pub fn remove_unreliable(problems: &mut Vec<Problem>) {
     if problems.iter().any(|problem| problem.kind == "partial-view") {

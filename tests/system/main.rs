@@ -64,6 +64,7 @@ mod rot;
 mod secured;
 mod serve;
 mod share;
+mod statuses;
 mod streams;
 mod tiered;
 mod tls;

@@ -37,7 +37,7 @@ fn lose(cluster: &mut Cluster, which: &[usize]) {
 }
 
 /// A broker that kept running would lead for a moment longer, and one of the lost replicas could be replaced meanwhile.
-fn lose_while_all_are_stopped(cluster: &mut Cluster, which: &[usize]) {
+pub(crate) fn lose_while_all_are_stopped(cluster: &mut Cluster, which: &[usize]) {
     for (at, broker) in cluster.brokers.iter_mut().enumerate() {
         assert!(broker.stop().unwrap().success());
         if which.contains(&at) {
@@ -115,6 +115,9 @@ fn a_recovery_from_a_damaged_log_ends_with_as_many_replicas_as_before() {
     let recover = ["cluster", "recover", &place, "--accept-loss", "--yes"];
     // The one that is left goes on leading until it misses the others.
     wait::until("the partition is recovered", || Ok(cluster.run(recover).success()?));
+    wait::until("the loss is accepted", || {
+        wait::contains(cluster.run(["cluster", "accept-loss", &place, "--yes"]).success()?, "offsets 0 to 29")
+    });
     cluster.wait_until_healthy();
     for at in 0..cluster.brokers.len() {
         lead(&cluster, at);

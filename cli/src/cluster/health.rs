@@ -1,9 +1,12 @@
 //! `caudal cluster health`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::time::Duration;
 
-use caudal_client::{Admin, ClusterState, ErrorKind, FormatLevel, PartitionState, ReplicaState};
+use caudal_client::{
+    Admin, ClusterState, ErrorKind, FormatLevel, PartitionState, ProblemReport, ReplicaState,
+};
 use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
 use caudal_proto::v1;
@@ -15,8 +18,11 @@ use crate::counted::counted;
 use crate::failure::Failure;
 use crate::table::Table;
 
-/// The time between two checks. Only problems that both have found are reported.
+/// The time between two checks. A problem that both have found is reported.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+
+/// If each of this many checks finds other problems, those of the last one are reported.
+const LOOKS_MAX: usize = 5;
 
 /// The first format level that `caudal cluster upgrade` can activate.
 const UPGRADE_LEVEL: u32 = 4;
@@ -42,12 +48,18 @@ struct Document {
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let (mut cluster, mut partitions, mut problems) = look(&admin).await?;
-    if !problems.iter().all(Problem::is_warning) {
-        // An election or a new replica is no problem: it takes only a moment.
+    // An election or a new replica is no problem: it takes only a moment. But a replacement has another problem in each of its
+    // steps, so only a check that finds none at all shows that the cluster is healthy.
+    for _ in 1..LOOKS_MAX {
+        if problems.iter().all(Problem::is_warning) {
+            break;
+        }
         tokio::time::sleep(BETWEEN_LOOKS).await;
         let before = std::mem::take(&mut problems);
         (cluster, partitions, problems) = look(&admin).await?;
-        keep_lasting(&before, &mut problems);
+        if keep_lasting(&before, &mut problems) {
+            break;
+        }
     }
     let notes: Vec<Problem> = problems.extract_if(.., |problem| problem.is_note()).collect();
     let (mut warnings, problems) = without_harm(problems);
@@ -132,13 +144,19 @@ async fn restore_warnings(admin: &Admin) -> Vec<Problem> {
     }
 }
 
-/// Keeps only problems that were also found before. There may be thousands while a large topic gets its leaders.
-fn keep_lasting(before: &[Problem], problems: &mut Vec<Problem>) {
+/// Returns whether a problem was also found before, and then keeps only such ones. There may be thousands while a large topic
+/// gets its leaders.
+fn keep_lasting(before: &[Problem], problems: &mut Vec<Problem>) -> bool {
     fn named(problem: &Problem) -> (&str, &str) {
         (&problem.kind, &problem.subject)
     }
     let before: BTreeSet<(&str, &str)> = before.iter().map(named).collect();
-    problems.retain(|problem| before.contains(&named(problem)));
+    let has_lasting =
+        problems.iter().any(|problem| !problem.is_warning() && before.contains(&named(problem)));
+    if has_lasting {
+        problems.retain(|problem| before.contains(&named(problem)));
+    }
+    has_lasting
 }
 
 /// Separates warnings from problems.
@@ -156,19 +174,24 @@ async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<P
         successors.extend(nodes.iter().filter_map(|node| Some((node.state.node_id, node.replaced_by?))));
     }
     let mut problems = problems(&cluster, &successors, &partitions);
-    let (reported, warnings) = tokio::join!(told(admin), admin.warnings());
-    health::add_reported(&mut problems, reported?.into_iter().map(to_wire));
-    problems.extend(health::reported_warnings(if_supported(warnings)?.into_iter().map(to_wire)));
+    let reported = report(admin).await?;
+    health::add_reported(&mut problems, reported.problems.into_iter().map(to_wire));
+    problems.extend(health::reported_warnings(reported.warnings.into_iter().map(to_wire)));
     health::remove_unreliable(&mut problems);
+    health::add_pending(&mut problems, reported.pending.into_iter().map(to_wire));
     Ok((cluster, partitions, problems))
+}
+
+/// An offset or a size in a table. Without a leader, the responding broker has only an outdated value, or 0.
+pub(crate) fn if_led(leader: Option<i32>, value: impl Display) -> String {
+    leader.map_or("?".to_owned(), |_| value.to_string())
 }
 
 /// For commands that list the offsets of partitions.
 pub(crate) fn warn_of_leaderless(context: &Context, partitions: usize) {
     if partitions > 0 && !context.json {
         context.note(&format!(
-            "warning: no leader is known for {}, whose offsets and sizes may be outdated or missing: see `caudal \
-             cluster health`",
+            "warning: no leader is known for {}, whose offsets and sizes are unknown: see `caudal cluster health`",
             counted(partitions as u64, "partition")
         ));
     }
@@ -180,13 +203,14 @@ fn to_wire(one: caudal_client::Problem) -> v1::Problem {
 
 /// The problems that brokers have found on themselves.
 pub(crate) async fn told(admin: &Admin) -> Result<Vec<caudal_client::Problem>, caudal_client::Error> {
-    if_supported(admin.problems().await)
+    Ok(report(admin).await?.problems)
 }
 
-fn if_supported<T>(reported: Result<Vec<T>, caudal_client::Error>) -> Result<Vec<T>, caudal_client::Error> {
-    match reported {
+/// Everything that brokers report about themselves.
+pub(super) async fn report(admin: &Admin) -> Result<ProblemReport, caudal_client::Error> {
+    match admin.problem_report().await {
         // A broker of an earlier release does not report problems.
-        Err(error) if error.kind() == ErrorKind::Unsupported => Ok(Vec::new()),
+        Err(error) if error.kind() == ErrorKind::Unsupported => Ok(ProblemReport::default()),
         told => told,
     }
 }
@@ -303,8 +327,17 @@ mod tests {
             [found("behind", "t:1", "node 2"), found("no-leader", "t:2", ""), found("closed", "t:3", "")];
         let mut problems =
             vec![found("behind", "t:1", "node 3"), found("behind", "t:2", ""), found("no-leader", "t:3", "")];
-        keep_lasting(&before, &mut problems);
+        assert!(keep_lasting(&before, &mut problems));
         assert_eq!(problems, [found("behind", "t:1", "node 3")]);
+    }
+
+    #[test]
+    fn a_problem_that_turns_into_another_one_is_not_dropped() {
+        let warning = || health::warning("single-voter", "node 1".to_owned(), "");
+        let before = [problem("closed", "t:0 on node 2".to_owned(), ""), warning()];
+        let mut problems = vec![problem("moving", "t:0".to_owned(), ""), warning()];
+        assert!(!keep_lasting(&before, &mut problems));
+        assert_eq!(problems.len(), 2);
     }
 
     #[test]

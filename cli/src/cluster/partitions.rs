@@ -6,7 +6,7 @@ use caudal_client::PartitionPlacement;
 use serde::Serialize;
 
 use super::balancer::Progress;
-use super::health::warn_of_leaderless;
+use super::health::{if_led, warn_of_leaderless};
 use super::optional;
 use super::topic_partition::numbers;
 use crate::context::Context;
@@ -146,7 +146,7 @@ fn show(context: &Context, partitions: Vec<PartitionDocument>, with_moves: bool)
             state.leader_epoch.to_string(),
             numbers(&all),
             or_none(numbers(&behind)),
-            state.high_watermark.to_string(),
+            if_led(state.leader_node, state.high_watermark),
             or_none(numbers(&state.moving_to)),
             or_none(state.pin.unwrap_or_default()),
             or_none(state.move_reason.unwrap_or_default()),

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::borrowed;
 use super::storage::{self, RemoteDocument};
-use crate::cluster::health::{told, warn_of_leaderless};
+use crate::cluster::health::{if_led, told, warn_of_leaderless};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -254,18 +254,20 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         facts.row(["id".to_owned(), topic_id.clone()]);
         facts.row(["partitions".to_owned(), partitions.len().to_string()]);
         facts.row(["replicas".to_owned(), replicas.to_string()]);
-        facts.row(["offsets".to_owned(), records.to_string()]);
-        facts.row(["bytes".to_owned(), format!("{bytes} ({})", show_size(*bytes))]);
+        let leaderless = partitions.iter().filter(|p| p.leader.is_none()).count();
+        let total = |sum: String| if leaderless == 0 { sum } else { "?".to_owned() };
+        facts.row(["offsets".to_owned(), total(records.to_string())]);
+        facts.row(["bytes".to_owned(), total(format!("{bytes} ({})", show_size(*bytes)))]);
         let tiered: Vec<_> =
             partitions.iter().filter_map(|p| Some((p.partition, p.remote.as_ref()?))).collect();
         if !tiered.is_empty() {
             let bytes: u64 = tiered.iter().map(|(_, remote)| remote.bytes).sum();
-            facts.row(["remote-bytes".to_owned(), format!("{bytes} ({})", show_size(bytes))]);
+            facts.row(["remote-bytes".to_owned(), total(format!("{bytes} ({})", show_size(bytes)))]);
         }
         context.print_table(&facts)?;
         crate::context::print(b"\n")?;
         context.print_table(&partition_table(partitions))?;
-        warn_of_leaderless(context, partitions.iter().filter(|p| p.leader.is_none()).count());
+        warn_of_leaderless(context, leaderless);
         if partitions.iter().any(|p| p.compaction.is_some()) {
             crate::context::print(b"\n")?;
             context.print_table(&compaction_table(partitions))?;
@@ -342,9 +344,9 @@ fn partition_table(partitions: &[PartitionDocument]) -> Table {
             p.leader_epoch.to_string(),
             nodes(&p.replicas),
             p.in_sync_replicas.as_deref().map_or("?".to_owned(), nodes),
-            p.log_start.to_string(),
-            p.high_watermark.to_string(),
-            p.bytes.to_string(),
+            if_led(p.leader, p.log_start),
+            if_led(p.leader, p.high_watermark),
+            if_led(p.leader, p.bytes),
             if damaged.is_empty() { "-".to_owned() } else { damaged.join(" ") },
         ]);
     }

@@ -103,6 +103,19 @@ pub struct Problem {
     pub text: String,
 }
 
+/// What all reachable brokers report about themselves, from one request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProblemReport {
+    /// As [`Admin::problems`].
+    pub problems: Vec<Problem>,
+    /// As [`Admin::warnings`].
+    pub warnings: Vec<Problem>,
+    /// Replicas that are not known to be healthy yet: `behind` if one has not caught up since it was opened, and `damaged` if its
+    /// repair has no verdict. They are normal for a moment, for example in a new topic. Brokers before release 0.8.0 report none.
+    pub pending: Vec<Problem>,
+}
+
 fn problem(wire::Problem { node_id, kind, subject, text }: wire::Problem) -> Problem {
     Problem { node_id, kind, subject, text }
 }
@@ -121,9 +134,9 @@ pub struct NodeScrub {
     pub bytes_read: u64,
     /// About how many bytes there are to read.
     pub bytes_total: u64,
-    /// How many damaged regions were found. [`Admin::problems`] lists those that are not repaired yet.
+    /// How many damaged regions were found. [`Admin::problem_report`] lists those that are not repaired yet.
     pub damaged: u64,
-    /// Why this broker's progress is unknown; empty if it is known.
+    /// Why this broker's progress is unknown, or why it could not verify every log; empty otherwise.
     pub error: String,
 }
 
@@ -164,8 +177,7 @@ impl Admin {
     /// # Errors
     /// `Unsupported` if the broker's release does not report problems; or the call failed.
     pub async fn problems(&self) -> Result<Vec<Problem>, Error> {
-        let call = self.client().call(methods::LIST_PROBLEMS, wire::ListProblemsRequest { own: false });
-        Ok(call.await?.problems.into_iter().map(problem).collect())
+        Ok(self.problem_report().await?.problems)
     }
 
     /// Conditions that need attention but do not make the cluster unhealthy, such as `budget-nearly-full`. Brokers before
@@ -174,8 +186,22 @@ impl Admin {
     /// # Errors
     /// As for [`Admin::problems`].
     pub async fn warnings(&self) -> Result<Vec<Problem>, Error> {
+        Ok(self.problem_report().await?.warnings)
+    }
+
+    /// The problems, the warnings, and the replicas whose state is not known yet.
+    ///
+    /// # Errors
+    /// As for [`Admin::problems`].
+    pub async fn problem_report(&self) -> Result<ProblemReport, Error> {
         let call = self.client().call(methods::LIST_PROBLEMS, wire::ListProblemsRequest { own: false });
-        Ok(call.await?.warnings.into_iter().map(problem).collect())
+        let response = call.await?;
+        let convert = |list: Vec<wire::Problem>| list.into_iter().map(problem).collect();
+        Ok(ProblemReport {
+            problems: convert(response.problems),
+            warnings: convert(response.warnings),
+            pending: convert(response.pending),
+        })
     }
 
     /// How far each broker is with reading its disk in search of damage. With `begin`, they start again, unless an earlier

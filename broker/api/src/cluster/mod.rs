@@ -11,6 +11,7 @@ mod lost_offsets;
 pub(crate) mod members;
 mod move_rate;
 mod moves;
+mod pending;
 mod problems;
 mod recover;
 mod remote_topics;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
 use caudal_broker_runtime::views::problems::Problem;
 use caudal_broker_runtime::views::usage;
 use caudal_proto::{methods, v1};
@@ -31,6 +32,7 @@ impl RequestContext {
             let others = elsewhere(self).await;
             response.problems.extend(others.problems);
             response.warnings.extend(others.warnings);
+            response.pending.extend(others.pending);
         }
         Ok(response)
     }
@@ -60,6 +62,8 @@ fn here(context: &RequestContext) -> v1::ListProblemsResponse {
         subject,
         text,
     };
+    // This comes first, so that a repair which fails meanwhile is in one of the lists.
+    let pending = super::pending::of_broker(&context.views, NodeId(context.node()));
     let (warnings, noted): (Vec<_>, Vec<_>) =
         context.views.problems.all().into_iter().partition(|problem| problem.kind.is_warning());
     let convert = |problem: Problem| tell(problem.kind.name(), problem.subject, problem.text);
@@ -70,6 +74,7 @@ fn here(context: &RequestContext) -> v1::ListProblemsResponse {
     v1::ListProblemsResponse {
         problems: noted.into_iter().map(convert).chain(closed).take(PROBLEMS_TOLD_MAX).collect(),
         warnings: warnings.into_iter().map(convert).take(PROBLEMS_TOLD_MAX).collect(),
+        pending,
     }
 }
 
@@ -84,6 +89,7 @@ async fn elsewhere(context: &RequestContext) -> v1::ListProblemsResponse {
             Ok(response) => {
                 found.problems.extend(response.problems);
                 found.warnings.extend(response.warnings);
+                found.pending.extend(response.pending);
             }
             Err(Failed::Here(Refusal::OldBroker { .. })) => {}
             Err(failed) => found.problems.push(v1::Problem {
@@ -97,7 +103,7 @@ async fn elsewhere(context: &RequestContext) -> v1::ListProblemsResponse {
             }),
         }
     }
-    for list in [&mut found.problems, &mut found.warnings] {
+    for list in [&mut found.problems, &mut found.warnings, &mut found.pending] {
         list.sort_by(|a, b| (a.node_id, &a.kind, &a.subject).cmp(&(b.node_id, &b.kind, &b.subject)));
     }
     found

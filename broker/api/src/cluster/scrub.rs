@@ -35,7 +35,13 @@ fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
     if begin {
         context.views.scrub.ask();
     }
-    let Progress { runs, asked, bytes, damaged, .. } = context.views.scrub.progress();
+    let Progress { runs, asked, bytes, damaged, unreadable, .. } = context.views.scrub.progress();
+    let error = match unreadable {
+        0 => String::new(),
+        _ => format!(
+            "cannot read {unreadable} of its files: the broker's log names the partitions and the errors"
+        ),
+    };
     let logs = context.views.all();
     let sizes = logs.iter().filter_map(|view| view.reader()).map(|reader| reader.bytes());
     v1::NodeScrub {
@@ -45,6 +51,6 @@ fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
         bytes_read: bytes,
         bytes_total: sizes.sum(),
         damaged,
-        error: String::new(),
+        error,
     }
 }

@@ -1,5 +1,7 @@
 //! The overview: problems, failed jobs, brokers, charts, and the topics and groups that stand out.
 
+use std::collections::BTreeMap;
+
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::groups::{GroupQuery, ListedGroup};
 use caudal_display::duration::show_duration;
@@ -7,7 +9,7 @@ use caudal_display::size::show_size;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
-use super::{addresses, balancer, groups, jobs, problems, topics};
+use super::{addresses, balancer, groups, jobs, problems, topic, topics};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::view::chart::{self, Unit, chart};
@@ -56,7 +58,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
             ("Topics", &count(all_topics.len())),
             ("Partitions", &count(partitions)),
             ("Groups", &known(groups.as_ref().map(|page| count(page.total)))),
-            ("Size of topics", &show_size(statistics.topics.iter().map(|topic| topic.bytes).sum())),
+            ("Size of topics", &total_size(&all_topics, &statistics.topics)),
         ]))
         @if all_topics.is_empty() { (topics::none(call)) }
         @if let Some(cluster) = &cluster {
@@ -136,14 +138,26 @@ fn disk(broker: &v1::BrokerStatistics) -> Option<Markup> {
     })
 }
 
+/// Only leaders report their partitions, so the sum may be a lower bound.
+fn total_size(topics: &[v1::TopicSummary], statistics: &[v1::TopicStatistics]) -> Markup {
+    let reported: BTreeMap<&str, i64> =
+        statistics.iter().map(|it| (&*it.name, it.partitions.into())).collect();
+    let is_partial =
+        topics.iter().any(|it| reported.get(&*it.name).copied().unwrap_or(0) < i64::from(it.partitions));
+    html! { @if is_partial { "at least " } (show_size(statistics.iter().map(|it| it.bytes).sum())) }
+}
+
 fn busiest(call: &Call, mut topics: Vec<v1::TopicStatistics>) -> Markup {
     let produced = |topic: &v1::TopicStatistics| topic.rates.unwrap_or_default().produced_bytes;
     topics.sort_by(|one, other| produced(other).total_cmp(&produced(one)).then(other.bytes.cmp(&one.bytes)));
-    let rows = topics.iter().take(TOP).map(|topic| {
+    let context = call.topics(Operation::Describe);
+    let rows = topics.iter().take(TOP).map(|statistics| {
+        // The topic may have been deleted in the meantime.
+        let found = context.any_topic(&statistics.name).ok();
         [
-            name_link(&topic.name, call.options.topic_url(&topic.name, "")),
-            html! { (byte_rate(produced(topic).into())) },
-            html! { (show_size(topic.bytes)) },
+            name_link(&statistics.name, call.options.topic_url(&statistics.name, "")),
+            html! { (byte_rate(produced(statistics).into())) },
+            known(found.map(|found| topic::total(&found, Some(statistics), |it| show_size(it.bytes)))),
         ]
     });
     let list = table("Busiest topics", [text("Topic"), numeric("Produced"), numeric("Size")], rows);

@@ -30,6 +30,7 @@ pub(super) async fn find(
         reported.warnings.into_iter().filter(|it| it.kind != "balancer-moving"),
     ));
     health::remove_unreliable(&mut problems);
+    health::add_pending(&mut problems, reported.pending);
     Ok(problems)
 }
 

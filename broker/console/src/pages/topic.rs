@@ -59,8 +59,8 @@ impl Heading {
                 }))
             }
             (figures(&[
-                ("Records", &known(statistics.map(|statistics| count(statistics.records)))),
-                (if remote.is_some() { "Local size" } else { "Size" }, &known(statistics.map(|statistics| show_size(statistics.bytes)))),
+                ("Records", &total(topic, statistics, |it| count(it.records))),
+                (if remote.is_some() { "Local size" } else { "Size" }, &total(topic, statistics, |it| show_size(it.bytes))),
                 ("Partitions", &count(topic.partition_count())),
                 ("Replicas", &topic.replica_count()),
                 ("Produced", &known(rates.map(|rates| byte_rate(rates.produced_bytes.into())))),
@@ -81,6 +81,19 @@ impl Heading {
             ..Page::new(Section::Topics, &topic.name, body)
         }
     }
+}
+
+/// A sum over the partitions of a topic. Only leaders report their partitions, so it may be a lower bound, or unknown.
+pub(super) fn total(
+    topic: &Topic,
+    statistics: Option<&v1::TopicStatistics>,
+    show: impl Fn(&v1::TopicStatistics) -> String,
+) -> Markup {
+    let reported = statistics.filter(|it| it.partitions > 0);
+    known(reported.map(|it| {
+        let is_partial = (it.partitions as usize) < topic.partitions.len();
+        html! { @if is_partial { "at least " } (show(it)) }
+    }))
 }
 
 pub(super) fn badges(topic: &Topic, states: &[v1::PartitionState]) -> Markup {

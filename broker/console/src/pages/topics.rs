@@ -10,7 +10,7 @@ use caudal_display::size::show_size;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
-use super::topic::badges;
+use super::topic::{badges, total};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::url::Url;
@@ -82,8 +82,8 @@ fn topic_table<'a>(call: &Call, rows: impl Iterator<Item = &'a Row<'a>>, list: &
             html! { (name_link(&topic.name, call.options.topic_url(&topic.name, ""))) (badges(topic, &states)) },
             html! { (count(topic.partition_count())) },
             html! { (topic.replica_count()) },
-            known(statistics.map(|statistics| count(statistics.records))),
-            known(statistics.map(|statistics| show_size(statistics.bytes))),
+            total(topic, *statistics, |it| count(it.records)),
+            total(topic, *statistics, |it| show_size(it.bytes)),
             known(rates.map(|rates| rate(rates.produced_bytes))),
             known(rates.map(|rates| rate(rates.fetched_bytes))),
         ]

@@ -248,6 +248,17 @@ impl Reader {
         )
     }
 
+    /// Whether some known damage has been neither repaired, nor given up, nor postponed after a failed attempt.
+    pub fn has_pending_repair(&self, is_quarantined: bool) -> bool {
+        let shared = self.shared();
+        if shared.damaged_entries().has_pending(is_quarantined) {
+            return true;
+        }
+        // A quarantined log fetches no clean files.
+        let state = shared.clean.state();
+        !is_quarantined && state.damaged.ranges().iter().any(|range| state.lost.at(range.first).is_none())
+    }
+
     pub(crate) fn is_missing_on_responders(&self, offset: Offset) -> bool {
         self.shared().clean.state().lost.at(offset).is_some()
     }

@@ -41,6 +41,14 @@ impl DamagedEntries {
         self.waiting.is_empty()
     }
 
+    /// Whether an entry has not been postponed by a repair. A quarantined log is repaired in order, so only its first one counts.
+    pub(crate) fn has_pending(&self, is_quarantined: bool) -> bool {
+        if is_quarantined {
+            return self.unavailable.ranges().is_empty() && self.waiting.values().next() == Some(&0);
+        }
+        self.waiting.values().any(|from| *from == 0)
+    }
+
     /// The entries that may be repaired now.
     pub(super) fn due(&self, tick: u64) -> Vec<Index> {
         self.waiting.iter().filter(|(_, from)| **from <= tick).map(|(index, _)| *index).collect()

@@ -43,6 +43,25 @@ fn filled() -> Rig {
 }
 
 #[test]
+fn a_finding_is_pending_at_once_and_until_it_is_repaired_or_postponed() {
+    let rig = filled();
+    let reader = rig.log.reader();
+    assert!(!reader.has_pending_repair(false));
+    for sequence in [1, 3] {
+        rig.damage(sequence, payload_at(rig.frames(sequence)[0].0) + 65, |bytes| bytes[0] ^= 4);
+    }
+    scrub(&rig);
+    assert!(reader.has_pending_repair(false) && reader.has_pending_repair(true));
+
+    let [first, last] = [1, 3].map(|sequence| rig.log.stretch_with(rig.frames(sequence)[0].1.index).unwrap());
+    rig.log.put_off(&first, 100);
+    assert!(reader.has_pending_repair(false), "the last segment has no verdict");
+    assert!(!reader.has_pending_repair(true), "a quarantined log does not get past its first damage");
+    rig.log.is_whole(&last);
+    assert!(rig.log.is_damaged() && !reader.has_pending_repair(false));
+}
+
+#[test]
 fn a_changed_bit_is_found_in_every_segment_and_every_part_of_a_frame() {
     for sequence in 1..=3 {
         for in_payload in [false, true] {

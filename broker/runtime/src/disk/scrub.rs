@@ -134,14 +134,15 @@ impl Scrubber {
         let (reader, pace) = (view.reader()?, Arc::clone(pace) as Arc<dyn Pace>);
         let read = tokio::task::spawn_blocking(move || scrub(&reader, &pace)).await;
         match read {
-            Ok(Ok(found)) => found,
+            Ok(Ok(found)) => return found,
             Ok(Err(error)) => {
                 tracing::warn!(partition = %view.place(), "the scrub could not read a log completely: {error}");
-                None
             }
             // The panic was logged; the other logs are read.
-            Err(_) => None,
+            Err(_) => {}
         }
+        self.views.scrub.note_unreadable();
+        None
     }
 
     fn tell(&self, view: &PartitionView, input: ShardInput) {

@@ -14,6 +14,8 @@ pub struct Progress {
     pub bytes: u64,
     /// Damaged places found in it.
     pub damaged: u64,
+    /// Files that it could not read. The rest of their logs is not verified.
+    pub unreadable: u64,
     /// Bytes read since the broker started.
     pub bytes_ever: u64,
     /// Damaged places found since then.
@@ -64,7 +66,8 @@ impl Scrub {
     pub(crate) fn begin(&self, asked: bool) {
         let mut state = self.state();
         let asked = std::mem::take(&mut state.wanted) || asked;
-        state.progress = Progress { runs: true, asked, bytes: 0, damaged: 0, ..state.progress };
+        state.progress =
+            Progress { runs: true, asked, bytes: 0, damaged: 0, unreadable: 0, ..state.progress };
     }
 
     pub(crate) fn read(&self, bytes: usize) {
@@ -77,6 +80,10 @@ impl Scrub {
         let mut state = self.state();
         state.progress.damaged += damaged as u64;
         state.progress.damaged_ever += damaged as u64;
+    }
+
+    pub(crate) fn note_unreadable(&self) {
+        self.state().progress.unreadable += 1;
     }
 
     pub(crate) fn end(&self) -> Progress {
@@ -100,12 +107,13 @@ mod tests {
         scrub.begin(false);
         scrub.read(100);
         scrub.found(1);
+        scrub.note_unreadable();
         assert!(!scrub.is_wanted());
         scrub.ask();
         assert!(scrub.is_wanted() && scrub.progress().asked);
         scrub.begin(false);
-        let Progress { runs, asked, bytes, damaged, bytes_ever, damaged_ever } = scrub.progress();
-        assert_eq!((runs, asked, bytes, damaged), (true, true, 0, 0));
+        let Progress { runs, asked, bytes, damaged, unreadable, bytes_ever, damaged_ever } = scrub.progress();
+        assert_eq!((runs, asked, bytes, damaged, unreadable), (true, true, 0, 0, 0));
         assert_eq!((bytes_ever, damaged_ever), (100, 1));
         scrub.ask();
         assert!(!scrub.is_wanted(), "it is under way");
