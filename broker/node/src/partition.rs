@@ -239,16 +239,24 @@ impl Partition {
                 return Err(crate::CONTROL_LOST_END.to_owned());
             }
             let verb = if replica_start.missing_entries > 0 { "are" } else { "may be" };
-            let advice = match self.placement.nodes.len() {
-                1 => "; to resume writes, run `caudal cluster recover --all --accept-loss`",
-                _ => "",
-            };
+            let advice = self.advice_after_loss();
             return Err(format!(
                 "acknowledged records at the end of its log {verb} missing from the disk; the remaining records can be \
                  read{advice}"
             ));
         }
         Ok(())
+    }
+
+    /// The end of the message about a replica that has lost synced entries.
+    fn advice_after_loss(&self) -> &'static str {
+        match self.placement.nodes.len() {
+            _ if self.id == PartitionId::CONTROL => "",
+            1 => "; to resume writes, run `caudal cluster recover --all --accept-loss`",
+            _ => {
+                "; the replica is replaced if the others elect a leader, otherwise see `caudal cluster recover`"
+            }
+        }
     }
 
     /// Starts the replica.
@@ -297,7 +305,7 @@ impl Partition {
     /// Called when the replica's log is gone: the replica never takes part again.
     fn lost(&mut self, why: &str, durable: Index, shard: &mut ShardState) {
         self.left = Some(Box::new(status::without_log(self.placement.here, durable)));
-        self.close(why, shard);
+        self.close(&format!("{why}{}", self.advice_after_loss()), shard);
     }
 
     /// Called when the leader knows that this replica had synced entries up to `last`, which it lacks. The disk lost them before
