@@ -57,6 +57,7 @@ impl Broker {
         let ends = WrittenEnds::start(&memory, &mut meta, &mut recovered, || 1)
             .map_err(|error| error.to_string())?;
         let deleted = meta.deleted();
+        let first_control = meta.first_control();
         let mut disk = Disk::new(Arc::clone(fs), root.to_owned(), meta);
         disk.sweep().map_err(|error| error.to_string())?;
         let shards = (0..).zip(recovered).zip(ends).map(|((number, recovered), written_ends)| {
@@ -83,6 +84,7 @@ impl Broker {
                 root: root.to_owned(),
                 recovered,
                 deleted: deleted.clone(),
+                first_control,
                 written_ends,
             })
         });

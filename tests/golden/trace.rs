@@ -262,6 +262,7 @@ fn field(what: &MetaField) -> String {
         MetaField::Marked(term) => format!("marked={term}"),
         MetaField::DoubtfulTail(is_doubtful) => format!("doubtful-tail={is_doubtful}"),
         MetaField::Closed => "closed".to_owned(),
+        MetaField::FirstControl(replica) => format!("first-control={replica}"),
         MetaField::Removed => "removed".to_owned(),
     }
 }

@@ -191,6 +191,7 @@ impl Broker {
         let memory = MemoryFolder { fs: memory, path: root() };
         let ends = WrittenEnds::start(&memory, &mut meta, &mut recovered, new_id)?;
         let deleted = meta.deleted();
+        let first_control = meta.first_control();
         let mut disk = Disk::new(Arc::clone(&fs), root(), meta);
         disk.sweep().and_then(|()| disk.settle())?;
         let newest_dates = newest_dates(&recovered);
@@ -202,6 +203,7 @@ impl Broker {
                     root: root(),
                     recovered,
                     deleted: deleted.clone(),
+                    first_control,
                     written_ends,
                 })
             });

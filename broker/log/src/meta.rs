@@ -163,6 +163,12 @@ impl MetaLog {
         deleted.map(|(partition, meta)| (*partition, ReplicaId(meta.replica_id))).collect()
     }
 
+    /// See [`PartitionMeta::first_control`]; `None` if that is the current replica.
+    pub fn first_control(&self) -> Option<ReplicaId> {
+        let record = self.partitions.get(&PartitionId::CONTROL)?;
+        (record.first_control > 0).then_some(ReplicaId(record.first_control))
+    }
+
     /// Whether [`MetaLog::open`] could read the disk and not the cache.
     pub fn verified(&self) -> bool {
         self.verified
@@ -226,6 +232,23 @@ impl MetaLog {
     /// From the disk.
     pub fn note_lost_end(&mut self, partition: PartitionId) -> Result<(), Error> {
         self.note_lost_ends(&[partition]).map_err(|source| Error::Io { file: self.root.clone(), source })
+    }
+
+    /// Like [`MetaLog::note_lost_end`] for the control partition. Also notes whether the other records are still complete.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn note_lost_control(&mut self) -> Result<(), Error> {
+        let partition = PartitionId::CONTROL;
+        if let Some(record) = self.partitions.get(&partition).filter(|it| it.durable_index != MARK_UNKNOWN) {
+            // A mark without a term was raised by a leader that knew of more entries. The whole disk may then be an older copy.
+            let may_be_reverted = record.durable_term == 0 && record.durable_index > 0;
+            let first = self.first_control().unwrap_or(ReplicaId(record.replica_id));
+            let what = MetaField::FirstControl(if may_be_reverted { ReplicaId(0) } else { first });
+            let appended = self.append(&[MetaChange { partition, what }]);
+            appended.map_err(|source| Error::Io { file: self.root.clone(), source })?;
+        }
+        self.note_lost_end(partition)
     }
 
     pub(crate) fn note_lost_ends(&mut self, partitions: &[PartitionId]) -> io::Result<()> {

@@ -112,6 +112,10 @@ pub struct PartitionMeta {
     /// The log was damaged at a start, and may have lost acknowledged entries after its durable mark. Release 0.6.0 ignores this.
     #[prost(bool, tag = "23")]
     pub doubtful_tail: bool,
+    /// Only for the control partition: the oldest of its replicas since whose creation the meta log has lost no record. 0 stands
+    /// for the current one. Release 0.7.0 ignores this.
+    #[prost(uint64, tag = "30")]
+    pub first_control: u64,
 }
 
 impl PartitionMeta {
@@ -296,6 +300,8 @@ pub enum MetaField {
     /// The durable mark covers every acknowledged entry, and this process writes no more. It changes no record: see
     /// [`MetaLog::was_closed`](super::MetaLog::was_closed).
     Closed,
+    /// See [`PartitionMeta::first_control`]; durable before the replica is replaced.
+    FirstControl(ReplicaId),
     /// The partition is deleted; durable before its folder is removed.
     Removed,
 }
@@ -318,6 +324,7 @@ impl MetaField {
             | MetaField::Guarded { .. }
             | MetaField::Marked(_)
             | MetaField::DoubtfulTail(_)
+            | MetaField::FirstControl(_)
             | MetaField::Removed => true,
         }
     }

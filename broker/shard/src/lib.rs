@@ -144,13 +144,15 @@ pub struct ShardOptions {
     pub recovered: BTreeMap<PartitionId, (PartitionMeta, Result<Recovered, OpenError>)>,
     /// Replicas that were here and have been deleted.
     pub deleted: BTreeMap<PartitionId, ReplicaId>,
+    /// See [`PartitionMeta::first_control`].
+    pub first_control: Option<ReplicaId>,
     pub written_ends: WrittenEnds,
 }
 
 /// One shard of a broker.
 pub struct Shard {
     node: Node,
-    /// This broker's replica of the control partition.
+    /// The oldest replica of the control partition since whose creation the meta log has recorded every replica here.
     control: ReplicaId,
     fs: Arc<dyn Fs>,
     root: PathBuf,
@@ -263,7 +265,7 @@ impl Shard {
             logs.set(partition, LogState::found(meta, log));
         }
         Shard {
-            control: options.node.identity.control,
+            control: options.first_control.unwrap_or(options.node.identity.control),
             indexing: indexing::Indexing::new(options.node.shards),
             node: Node::new(options.node),
             fs: options.fs,

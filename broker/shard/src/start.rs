@@ -119,7 +119,7 @@ impl Start {
         tracing::error!(
             "this broker's log of the control partition is lost: {why}; restoring it from the other brokers"
         );
-        meta.note_lost_end(PartitionId::CONTROL)?;
+        meta.note_lost_control()?;
         Ok((meta, Control::Lost))
     }
 

@@ -75,6 +75,7 @@ impl Shards {
         let (done, completions): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel(1)).unzip();
         let written = written_ends(&mut meta, &mut recovered)?;
         let (root, deleted) = (broker.folder.root().to_owned(), meta.deleted());
+        let first_control = meta.first_control();
         let (disk, life) = (broker.disk(meta), Arc::clone(&broker.life));
         let rate = (broker.clock, broker.config.compaction_bytes_per_second);
         let cleaner = CleanerThread::start(
@@ -106,7 +107,15 @@ impl Shards {
             let meter = Arc::clone(&broker.meters.shards[number as usize]);
             let (fs, root, deleted) = (Arc::clone(&broker.fs), root.clone(), deleted.clone());
             let machine = EventLoop::new(Parts {
-                shard: Shard::new(ShardOptions { node, fs, root, recovered, deleted, written_ends }),
+                shard: Shard::new(ShardOptions {
+                    node,
+                    fs,
+                    root,
+                    recovered,
+                    deleted,
+                    first_control,
+                    written_ends,
+                }),
                 id,
                 inbox,
                 done,

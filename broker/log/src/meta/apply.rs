@@ -28,6 +28,8 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
     if new.is_some_and(|new| before.as_ref().is_some_and(|meta| meta.replica_id >= new.0)) {
         return Err(refuse(change, "this replica or a later one was created here before"));
     }
+    // It describes the meta log, so it outlives the replica.
+    let first_control = before.as_ref().map_or(0, |meta| meta.first_control);
     let mut meta = match (before, &change.what) {
         (_, MetaField::Created { .. }) => PartitionMeta::default(),
         (Some(meta), _) => meta,
@@ -72,12 +74,13 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
         MetaField::Marked(term) => meta.marked_term = term.0,
         MetaField::DoubtfulTail(is_doubtful) => meta.doubtful_tail = *is_doubtful,
         MetaField::Closed => {}
+        MetaField::FirstControl(replica) => return Ok(PartitionMeta { first_control: replica.0, ..meta }),
         MetaField::Inherited(successor) => meta = inherited(meta, successor),
         MetaField::Removed => {
             meta = PartitionMeta { replica_id: meta.replica_id, removed: true, ..Default::default() };
         }
     }
-    Ok(meta)
+    Ok(PartitionMeta { first_control, ..meta })
 }
 
 /// The record of a log that starts again elsewhere: of the old record only the replica id is kept, and what guards offsets and votes.
