@@ -1,6 +1,7 @@
 //! What must hold between replicas at every moment, whoever leads: checked after every step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, Term, TopicId};
@@ -19,8 +20,10 @@ pub(crate) struct Agreement {
     led: BTreeMap<(PartitionId, Term), u64>,
     /// The entries that some replica took for committed: a hash of each.
     committed: BTreeMap<PartitionId, BTreeMap<Index, u32>>,
-    /// The offsets of the committed batches: the first one, and the one after the last.
-    batches: BTreeMap<(PartitionId, i64), i64>,
+    /// The committed batches by their first offset: the offset after the last record, and the term.
+    batches: BTreeMap<(PartitionId, i64), (i64, Term)>,
+    /// Whether loss entries may replace committed ones. [`crate::copies`] then checks their records.
+    pub(crate) allows_losses: bool,
     /// Up to where each host's committed entries were compared.
     compared: BTreeMap<(usize, PartitionId, ReplicaId), Index>,
 }
@@ -32,6 +35,10 @@ pub(crate) fn partitions() -> Vec<PartitionId> {
 }
 
 fn hash(entry: &Entry) -> u32 {
+    // Each replica writes its own loss entries, and may divide the lost records differently among them.
+    if entry.kind == Kind::Loss {
+        return 0;
+    }
     let head = format!(
         "{} {} {:?} {} {} {} ",
         entry.index, entry.term, entry.kind, entry.base_offset, entry.count, entry.append_time
@@ -67,8 +74,18 @@ impl Agreement {
 
     /// Whether a replica has had a committed record at this offset.
     pub(crate) fn was_committed(&self, partition: PartitionId, offset: i64) -> bool {
-        let batch = self.batches.range((partition, 0)..=(partition, offset)).next_back();
-        batch.is_some_and(|(_, end)| offset < *end)
+        self.committed_term(partition, offset).is_some()
+    }
+
+    pub(crate) fn committed_term(&self, partition: PartitionId, offset: i64) -> Option<Term> {
+        let (_, (end, term)) = self.batches.range((partition, 0)..=(partition, offset)).next_back()?;
+        (offset < *end).then_some(*term)
+    }
+
+    /// The offsets of each batch that a replica has had as committed.
+    pub(crate) fn committed_batches(&self, partition: PartitionId) -> impl Iterator<Item = Range<i64>> {
+        let batches = self.batches.range((partition, 0)..=(partition, i64::MAX));
+        batches.map(|((_, first), (end, _))| *first..*end)
     }
 
     /// The only copy of the entries from `index` on was destroyed.
@@ -120,6 +137,10 @@ impl Agreement {
         }
         let known = self.committed.entry(partition).or_default();
         for entry in entries(host, partition, from, commit.next()) {
+            *compared = entry.index;
+            if entry.kind == Kind::Loss && self.allows_losses {
+                continue;
+            }
             let found = hash(&entry);
             let agreed = known.entry(entry.index).or_insert(found);
             if *agreed != found {
@@ -130,10 +151,9 @@ impl Agreement {
                 ));
             }
             if entry.kind == Kind::Batch {
-                self.batches
-                    .insert((partition, entry.base_offset.0), entry.base_offset.0 + i64::from(entry.count));
+                let end = entry.base_offset.0 + i64::from(entry.count);
+                self.batches.insert((partition, entry.base_offset.0), (end, entry.term));
             }
-            *compared = entry.index;
         }
         Ok(())
     }

@@ -88,6 +88,8 @@ pub(crate) struct Broker {
     pub(crate) beats: Vec<(NodeId, peer::Beat)>,
     /// Why partitions take no part any more.
     pub(crate) closed: Vec<(PartitionId, Arc<str>)>,
+    /// What health reports about each replica that is closed now.
+    pub(crate) closures: BTreeMap<PartitionId, Arc<str>>,
     /// What health reports about the damage of each log.
     pub(crate) damage: BTreeMap<PartitionId, Option<String>>,
     /// What it says of the partitions that it leads.
@@ -228,6 +230,7 @@ impl Broker {
             letters: Vec::new(),
             beats: Vec::new(),
             closed: Vec::new(),
+            closures: BTreeMap::new(),
             damage: BTreeMap::new(),
             statuses: Vec::new(),
             reads: Vec::new(),
@@ -401,6 +404,10 @@ impl Broker {
             | ShardEffect::Mended { .. } => {}
             ShardEffect::Machine(Effect::Publish { partition, view }) => {
                 self.note(format_args!("publish {partition} {view:?}"));
+                match &view.closed {
+                    Some(why) => self.closures.insert(partition, Arc::clone(why)),
+                    None => self.closures.remove(&partition),
+                };
                 // A full disk passes.
                 if let Some(why) = view.closed.clone().filter(|why| **why != *NO_ROOM_FOR_LOG) {
                     self.closed.push((partition, why));
@@ -410,6 +417,7 @@ impl Broker {
                 }
             }
             ShardEffect::Deleted { partition } => {
+                self.closures.remove(&partition);
                 self.deleted.extend(self.views.remove(&partition).and_then(|view| view.replica));
             }
             ShardEffect::Machine(Effect::Catalog(catalog)) => self.catalog = Some(catalog),

@@ -4,7 +4,8 @@ pub(crate) mod budget;
 pub(crate) mod damage;
 mod episodes;
 mod handovers;
-mod stored_log;
+mod severe;
+pub(crate) mod stored_log;
 
 use caudal_broker::node::Input;
 use caudal_broker::shard::{Shard, ShardInput};
@@ -60,6 +61,14 @@ pub(crate) enum Fault {
     BadTail,
     /// A file that the cleaner has written changes or vanishes. Its workload injects this.
     BadCleanFile,
+    /// The oldest segments are deleted on several brokers or on all, and perhaps different later ones.
+    DeletedFiles,
+    /// Brokers start with damage on full disks, which may stay full when the faults end.
+    DamageOnFullDisks,
+    /// A broker starts with damage after a graceful shutdown, while another one is down.
+    DamageAfterShutdown,
+    /// The same entry is damaged on all replicas. In such a run, the other faults may destroy last copies too.
+    LastCopies,
 }
 
 /// Each kind with its usual weight.
@@ -93,14 +102,22 @@ pub(crate) const FAULTS: [(Fault, u64); 27] = [
     (Fault::BadCleanFile, 1),
 ];
 
+/// The kinds that combine damage with something else, with their usual weights.
+pub(crate) const SEVERE_FAULTS: [(Fault, u64); 4] = [
+    (Fault::LastCopies, 4),
+    (Fault::DeletedFiles, 6),
+    (Fault::DamageOnFullDisks, 3),
+    (Fault::DamageAfterShutdown, 2),
+];
+
 impl Fault {
     /// Whether the guarantees cover this fault in a scenario, which has chosen among the kinds before it.
     pub(crate) fn applies_to(self, scenario: &Scenario) -> bool {
         let Scenario { brokers, durability, workload, .. } = *scenario;
         // An unsynced record may be on only one disk.
         let is_synced = durability == Durability::Synced;
-        // A move could drop the only intact copy before anybody has noticed the damage.
-        let keeps_copies = brokers > 1 && !scenario.has(Fault::Operator);
+        let keeps_copies = scenario.keeps_copies();
+        let may_destroy = scenario.has(Fault::LastCopies);
         match self {
             Fault::Crash | Fault::Shutdown | Fault::Blackout | Fault::FullDisk | Fault::FlippedBit => true,
             Fault::PowerCut | Fault::FailedSync | Fault::FailedWrite => {
@@ -110,7 +127,7 @@ impl Fault {
             Fault::StalledDisk | Fault::Pause | Fault::CutLink | Fault::WrongClock => brokers > 1,
             Fault::Handover | Fault::FailedHandover => brokers > 1,
             Fault::Operator => brokers > 3,
-            Fault::LostLog => brokers > 1 && is_synced,
+            Fault::LostLog => (brokers > 1 && is_synced) || may_destroy,
             // Guarantee 4: only the meta log knows that a topic was once paced, and so must still skip offsets after a power cut.
             Fault::LostMetaLog => is_synced || (brokers == 1 && durability != Durability::Changing),
             Fault::LostJournal | Fault::BadTail => brokers == 3 && is_synced,
@@ -118,7 +135,11 @@ impl Fault {
             Fault::LostControl | Fault::ShortControl => {
                 brokers == 1 && (is_synced || !scenario.has(Fault::LostMetaLog))
             }
-            Fault::BadSector | Fault::TrimmedBadSector => keeps_copies,
+            Fault::BadSector | Fault::DeletedFiles | Fault::DamageOnFullDisks => keeps_copies || may_destroy,
+            Fault::TrimmedBadSector => keeps_copies,
+            Fault::DamageAfterShutdown => brokers == 3 && is_synced,
+            // Only these checks can excuse single records.
+            Fault::LastCopies => workload == WorkloadKind::Records && is_synced,
             Fault::ScatteredBadSectors => keeps_copies && scenario.bad_disk.is_none(),
             Fault::UncommittedBadSector => brokers == 3 && is_synced,
             Fault::BadCleanFile => keeps_copies && workload == WorkloadKind::Compaction,
@@ -136,7 +157,7 @@ impl Runner<'_> {
         tracing::info!("fault: {fault:?} on host {at}, or damage on host {disk}");
         match fault {
             Fault::Crash => world.crash(at),
-            Fault::Shutdown => world.shut_down(at),
+            Fault::Shutdown => _ = world.shut_down(at),
             Fault::PowerCut | Fault::FailedSync | Fault::FailedWrite => world.plan_disk_failure(at, fault),
             Fault::Blackout => world.black_out(),
             Fault::BlackoutBeforeSync => world.cut_power_before_sync(),
@@ -163,6 +184,10 @@ impl Runner<'_> {
             Fault::UncommittedBadSector => self.damage_uncommitted_entries(disk),
             Fault::BadTail => self.damage_tail(disk),
             Fault::BadCleanFile => {}
+            Fault::DeletedFiles => world.delete_old_files(disk),
+            Fault::DamageOnFullDisks => self.damage_on_full_disks(disk),
+            Fault::DamageAfterShutdown => self.damage_after_shutdown(disk),
+            Fault::LastCopies => world.damage_last_copies(at),
         }
     }
 }
@@ -200,22 +225,21 @@ impl World {
         }
     }
 
-    /// A graceful shutdown, which is cut short if the broker does not drain in time.
-    fn shut_down(&mut self, at: usize) {
+    /// A graceful shutdown, which is cut short if the broker does not drain in time. Returns whether it completed.
+    fn shut_down(&mut self, at: usize) -> bool {
         if !self.is_working(at) {
-            return;
+            return false;
         }
         self.tell(at, &|| ShardInput::Machine(Input::Stop));
         let rounds = 2 + self.faults.below(8) as usize;
         self.exchange(rounds);
         self.round_trip(at);
-        if let Some(broker) = &mut self.hosts[at].broker
-            && broker.shards.iter().all(Shard::is_drained)
-            && broker.close().is_ok()
-        {
-            self.coverage.counts.add("graceful shutdowns", 1);
-        }
+        let broker = self.hosts[at].broker.as_mut();
+        let is_complete = broker
+            .is_some_and(|broker| broker.shards.iter().all(Shard::is_drained) && broker.close().is_ok());
+        self.coverage.counts.add("graceful shutdowns", u64::from(is_complete));
         self.crash(at);
+        is_complete
     }
 
     fn black_out(&mut self) {
@@ -245,7 +269,7 @@ impl World {
         }
     }
 
-    fn other_host(&mut self, at: usize) -> usize {
+    pub(crate) fn other_host(&mut self, at: usize) -> usize {
         let hosts = self.hosts.len();
         (at + 1 + self.faults.below(hosts as u64 - 1) as usize) % hosts
     }

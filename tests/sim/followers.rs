@@ -73,7 +73,9 @@ impl World {
             }
         }
         for (place @ (partition, offset), record) in &self.served_by_followers {
-            if starts.get(partition).is_some_and(|start| offset >= start) && kept.get(place) != Some(record) {
+            let is_retained = starts.get(partition).is_some_and(|start| offset >= start);
+            let is_missing = is_retained && kept.get(place) != Some(record);
+            if is_missing && !self.is_destroyed(partition_id(*partition), *offset) {
                 self.wrong.push(format!("a follower served record {record} at {place:?}, and it is gone"));
             }
         }

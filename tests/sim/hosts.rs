@@ -31,6 +31,8 @@ pub(crate) struct Host {
     pub(crate) paused: bool,
     /// The step before which its disk finishes nothing.
     pub(crate) slow_until: u64,
+    /// Its disk stays full when the faults end.
+    pub(crate) stays_full: bool,
     /// Who the broker on it is; nobody before it joins.
     pub(crate) identity: Option<Identity>,
     /// How often a broker was started on it.
@@ -60,6 +62,7 @@ impl Host {
             planned: false,
             paused: false,
             slow_until: 0,
+            stays_full: false,
             identity: None,
             lives: 0,
             down_until: 0,

@@ -1,4 +1,4 @@
-//! What must hold for a memory topic whose machines lose power: records may go, and their offsets are never given again.
+//! What must hold if a memory topic loses power, or faults destroy all copies: records may go, but their offsets are not reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,10 @@ impl World {
     }
 
     /// Guarantee 2: a power loss can take a record of a memory topic, but not after a majority has synced it.
+    /// Guarantee 8: a record is lost if no intact copy remains.
     pub(crate) fn may_lose(&self, id: PartitionId, offset: i64) -> bool {
-        self.may_lose_records() && !self.agreement.was_committed(id, offset)
+        (self.may_lose_records() && !self.agreement.was_committed(id, offset))
+            || self.is_destroyed(id, offset)
     }
 
     pub(crate) fn ask_to_alter(&mut self, key: &str, value: &str) {
@@ -60,7 +62,8 @@ impl World {
             _ => false,
         };
         let lost = violations.extract_if(.., is_excused).count();
-        self.coverage.counts.add("lost unsynced records", lost as u64);
+        let event = if self.memory { "lost unsynced records" } else { "lost acknowledged records" };
+        self.coverage.counts.add(event, lost as u64);
         violations.retain(|it| !matches!(it, Violation::Duplicated { .. } | Violation::Reordered { .. }));
         violations.extend(check(&without_lost(&self.history)));
         violations

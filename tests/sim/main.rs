@@ -9,6 +9,7 @@ mod classic;
 mod clocks;
 mod compaction;
 mod coordinators;
+mod copies;
 mod coverage;
 mod degraded;
 mod disk_work;
@@ -25,6 +26,7 @@ mod queues;
 mod reading;
 mod recorder;
 mod records;
+mod remedies;
 mod replies;
 mod rng;
 mod rot;
@@ -48,10 +50,10 @@ use caudal_broker_node::{self as node, consensus};
 use caudal_broker_shard::{self as shard, limits};
 use caudal_broker_state as state;
 
-use faults::Fault;
-use runner::fixed::{check, check_determinism, scenarios};
+use faults::{Fault, SEVERE_FAULTS};
+use runner::fixed::{check, check_determinism, scenarios, scenarios_from};
 use runner::scenario::WorkloadKind::Records;
-use runner::scenario::{Durability, Scenario};
+use runner::scenario::{Durability, FIRST_SEVERE_SEED, Scenario};
 
 #[test]
 fn nothing_acknowledged_is_lost_whatever_happens_to_the_disk() {
@@ -138,6 +140,15 @@ fn index_files_of_active_segments_lose_nothing() {
         let with_indexes = scenarios(Records, 3).filter(|it| it.indexes_often && it.durability == durability);
         check(with_indexes, (2, 40), &[("index jobs", 500), ("crashes", 500)]);
     }
+}
+
+#[test]
+fn every_partition_serves_again_after_severe_damage() {
+    let severe = |brokers| scenarios_from(FIRST_SEVERE_SEED, Records, brokers);
+    let has_all = |scenario: &Scenario| SEVERE_FAULTS.iter().all(|(fault, _)| scenario.has(*fault));
+    let events = [("deleted segments", 100), ("destroyed batches", 100), ("lost batches", 30)];
+    check(severe(3).filter(has_all), (3, 40), &events);
+    check(severe(1).filter(|scenario| scenario.has(Fault::LastCopies)), (3, 40), &events[1..]);
 }
 
 #[test]

@@ -39,7 +39,9 @@ impl World {
         }
         *epoch = published.epoch.0;
         let trimmed = self.trimmed.get(&partition).copied().unwrap_or_default();
-        if published.log_start > trimmed {
+        // A recovery without a log begins at a later offset. `check_copies_are_kept` judges what that has lost.
+        let may_skip = self.copies.is_some() && self.operator.has_recovered(partition_id(partition));
+        if published.log_start > trimmed && !may_skip {
             let start = published.log_start;
             self.wrong.push(format!(
                 "partition {partition} begins at {start}, and was to be cut at {trimmed} at most"
@@ -56,9 +58,9 @@ impl World {
         let reader = &host.broker.as_ref()?.views.get(&partition_id(partition))?.reader;
         let read = match reader.read(Offset(from), Offset(end), 64 * 1024, true) {
             Ok(read) => read,
-            // It is repaired by and by; the last reads need all of it.
-            Err(ReadError::Damaged { .. }) if self.rotten.contains_key(&partition_id(partition)) => {
-                return None;
+            // It is repaired by and by; the last reads need all of it, except what is lost.
+            Err(ReadError::Damaged { last, .. }) if self.rotten.contains_key(&partition_id(partition)) => {
+                return reader.lost_at(last).map(|_| last.0 + 1);
             }
             Err(error) => {
                 if !host.planned {

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use caudal_broker::log::paths;
+use caudal_broker::ids::Offset;
+use caudal_broker::log::{ReadError, paths};
 use caudal_harness::history::{Event, check};
 use caudal_harness::lying_fs::ROOT;
 
@@ -11,7 +12,7 @@ use crate::broker::SHARDS;
 use crate::frames;
 use crate::runner::Workload;
 use crate::runner::healing::Healing;
-use crate::world::{PARTITIONS, World, partition_id};
+use crate::world::{PARTITIONS, World, partition_id, record_partitions};
 
 pub(crate) struct Records(World);
 
@@ -34,7 +35,7 @@ impl Records {
         }
     }
 
-    /// Every replica must be able to serve all its committed records.
+    /// Every replica must be able to serve all its committed records, except lost ones.
     fn check_readable(&self, at: usize) -> Result<(), String> {
         let Some(broker) = &self.0.hosts[at].broker else { return Ok(()) };
         for id in (0..PARTITIONS as u32).map(partition_id) {
@@ -48,6 +49,11 @@ impl Records {
                 match view.reader.read(next, published.committed, usize::MAX, true) {
                     Ok(read) if read.next_offset > next => next = read.next_offset,
                     Ok(_) => return Err(format!("a reader of {id} on broker {at} is stuck at {next}")),
+                    Err(ReadError::Damaged { last, .. })
+                        if self.0.copies.is_some() && view.reader.lost_at(last).is_some() =>
+                    {
+                        next = Offset(last.0 + 1);
+                    }
                     Err(error) => return Err(format!("broker {at} cannot read {id}: {error}")),
                 }
             }
@@ -58,10 +64,11 @@ impl Records {
     fn check_frames(&mut self, at: usize) {
         let world = &mut self.0;
         let mut problems = frames::check(&*world.hosts[at].fs);
-        // Damage below the log start need not be repaired.
+        // Damage below the log start need not be repaired, and a sole replica leaves its damaged files as they are.
         for id in partitions() {
             let is_trimmed = world.trimmed.contains_key(&(id.partition as u32));
-            if is_trimmed && world.damage.newest_damaged(id, at).is_some() {
+            let replicas = (0..world.hosts.len()).filter(|host| world.probe(*host, id).is_some());
+            if (is_trimmed || replicas.count() == 1) && world.damage.newest_damaged(id, at).is_some() {
                 let home = paths::partition_home(Path::new(ROOT), id);
                 problems.retain(|problem| !problem.starts_with(&*home.to_string_lossy()));
             }
@@ -149,8 +156,10 @@ impl Healing for Records {
             world.read_all(partition);
         }
         world.check_followers();
-        let violations =
-            if world.may_lose_records() { world.check_with_losses() } else { check(&world.history) };
+        world.check_copies_are_kept();
+        let has_losses = world.may_lose_records()
+            || record_partitions().into_iter().any(|id| world.has_destroyed_records(id));
+        let violations = if has_losses { world.check_with_losses() } else { check(&world.history) };
         world.wrong.extend(violations.into_iter().map(|violation| format!("{violation:?}")));
         for at in 0..world.hosts.len() {
             // A machine that was switched off may have had its last logs half deleted.

@@ -127,7 +127,8 @@ impl World {
     fn refused(&mut self, at: usize, position: usize, refusal: &Refusal) {
         let idempotent = self.writers[at].idempotent;
         let gap = matches!(refusal, Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. });
-        if idempotent && gap && position == 0 && self.may_lose_records() {
+        let id = partition_id(self.writers[at].partition);
+        if idempotent && gap && position == 0 && (self.may_lose_records() || self.has_destroyed_records(id)) {
             return self.writers[at].begin_anew();
         }
         let expected = is_passing(refusal) || (idempotent && gap);

@@ -13,6 +13,7 @@ use caudal_harness::lying_fs::Crash;
 
 use crate::agreement::{catalog, partitions};
 use crate::broker::Broker;
+use crate::faults::stored_log::StoredLog;
 use crate::hosts::{node, said};
 use crate::replies::Waiting;
 use crate::world::{PARTITIONS, World, partition_id};
@@ -26,6 +27,7 @@ pub(crate) const JOURNAL_DAMAGES: u64 = 3;
 /// The kinds of damage in [`World::ruin_log`].
 const LOG_DAMAGES: u64 = 5;
 const TRUNCATED_LOG: u64 = 2;
+const FLIPPED_LOG: u64 = 4;
 
 fn root() -> &'static Path {
     Path::new("/data")
@@ -67,6 +69,9 @@ impl World {
 
     pub(crate) fn lose_log(&mut self, at: usize) {
         let id = partition_id(self.decay.below(PARTITIONS as u64) as u32);
+        if self.copies.is_some() {
+            return self.lose_log_without_budget(at, id);
+        }
         let kind = self.decay.below(LOG_DAMAGES);
         // A replay could restore all entries up to the durable mark, and so hide the loss of later ones (guarantee 9).
         if self.probe(at, id).is_none() || (kind == TRUNCATED_LOG && !self.write_back(at)) {
@@ -78,6 +83,23 @@ impl World {
             self.ruin_log(at, id, kind).expect("the log can be damaged");
             self.coverage.counts.add("lost logs", 1);
         }
+    }
+
+    /// Only in ways that a start notices. Guarantee 4 promises nothing if an unnoticed loss meets damage on the other replicas.
+    fn lose_log_without_budget(&mut self, at: usize, id: PartitionId) {
+        if self.probe(at, id).is_none() || !self.write_back(at) {
+            return;
+        }
+        if StoredLog::read(&self.hosts[at].fs, id).is_none_or(|log| log.durable().is_empty()) {
+            return;
+        }
+        let kind = self.decay.below(FLIPPED_LOG);
+        self.destroying(&[id], |world| {
+            world.crash(at);
+            world.note_damage(at, &[id]);
+            world.ruin_log(at, id, kind).expect("the log can be damaged");
+        });
+        self.coverage.counts.add("lost logs", 1);
     }
 
     pub(crate) fn lose_meta_log(&mut self, at: usize) {
@@ -257,7 +279,7 @@ impl World {
     pub(crate) fn may_be_closed(&self, at: usize, id: PartitionId) -> bool {
         let latest = self.rotten.get(&id).filter(|(host, _)| *host == at).map(|(_, newest)| *newest);
         let Some(newest) = latest.or(self.damage.newest_damaged(id, at)) else {
-            return self.is_given_up(at, id) || self.wiped == Some(id) || self.predates_control_log(at, id);
+            return self.is_given_up(at, id) || self.wiped == Some(id);
         };
         let catalog = self.hosts[at].broker.as_ref().and_then(|broker| broker.catalog.as_ref());
         let topic = catalog.and_then(|catalog| catalog.topic_by_id(id.topic));
@@ -269,17 +291,9 @@ impl World {
         has_old_log || here.is_none_or(|(_, replica)| replica <= newest)
     }
 
-    /// Whether a broker lost its control log before it had created this replica. By guarantee 9, the replica counts as lost.
-    fn predates_control_log(&self, at: usize, id: PartitionId) -> bool {
-        if self.founders == 1 || self.damage.newest_damaged(PartitionId::CONTROL, at).is_none() {
-            return false;
-        }
-        !MetaLog::peek(&*self.hosts[at].fs, root()).unwrap_or_default().contains_key(&id)
-    }
-
     /// Whether a partition's only replica was on a broker that does not know any more whether it ever had an entry.
     pub(crate) fn is_given_up(&self, at: usize, id: PartitionId) -> bool {
-        !partitions().contains(&id) && (self.forgetful == Some(at) || self.predates_control_log(at, id))
+        !partitions().contains(&id) && self.forgetful == Some(at)
     }
 
     /// An operator deletes a topic that has such partitions.

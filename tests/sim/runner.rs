@@ -76,7 +76,10 @@ impl Runner<'_> {
             self.step();
             // The last step always has a fault, whose effects no later one can hide.
             let world = self.world();
-            if world.steps == scenario.steps || world.faults.once_in(scenario.steps_per_fault) {
+            if world.steps == scenario.steps {
+                let fault = scenario.choose_last_fault(&mut world.faults);
+                self.inject(fault);
+            } else if world.faults.once_in(scenario.steps_per_fault) {
                 let fault = scenario.choose_fault(&mut world.faults);
                 self.inject(fault);
             } else if scenario.has(Fault::BlackoutBeforeSync) && world.faults.once_in(50) {
@@ -87,13 +90,17 @@ impl Runner<'_> {
 
         let cluster = self.workload.cluster();
         healing::end_faults(cluster);
-        // While replicas move, any broker can be needed for a majority.
-        if scenario.brokers > 1 && !scenario.has(Fault::Operator) {
+        // While replicas move or disks are full, any broker can be needed for a majority.
+        if scenario.keeps_copies() && !cluster.world().hosts.iter().any(|host| host.stays_full) {
             healing::require_progress_of_majority(cluster);
         }
         if let Some(at) = scenario.bad_disk.filter(|_| scenario.tests_availability()) {
             healing::settle(cluster, "without a restart");
             availability::require_commits_despite_damage(cluster, at);
+        }
+        if scenario.tests_shutdown() {
+            healing::settle(cluster, "without a restart");
+            availability::require_leaders_after_shutdown(cluster);
         }
         healing::heal(cluster);
 

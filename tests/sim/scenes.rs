@@ -16,9 +16,11 @@ mod majority;
 mod members;
 mod paced;
 mod quiet;
+mod remedies;
 mod removal;
 mod rest;
 mod stale_catalog;
+mod uncreated;
 mod waiting_batches;
 
 use bytes::Bytes;

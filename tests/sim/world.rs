@@ -10,12 +10,14 @@ use caudal_harness::history::{Event, Partition, RecordId};
 
 use crate::agreement::Agreement;
 use crate::broker::META_BYTES;
+use crate::copies::Copies;
 use crate::coverage::Coverage;
 use crate::faults::budget::Budget;
 use crate::hosts::{Host, identity, node};
 use crate::members::Members;
 use crate::network::Network;
 use crate::recorder::Recorder;
+use crate::remedies::Operator;
 use crate::replies::Waiting;
 use crate::rng::Rng;
 use crate::trace::Trace;
@@ -33,6 +35,11 @@ pub(crate) fn partition_id(partition: Partition) -> PartitionId {
     PartitionId { topic: topic(), partition: partition as i32 }
 }
 
+/// The partitions of the topic to which the writers write.
+pub(crate) fn record_partitions() -> Vec<PartitionId> {
+    (0..PARTITIONS as u32).map(partition_id).collect()
+}
+
 pub(crate) struct World {
     pub(crate) seed: u64,
     pub(crate) rng: Rng,
@@ -41,6 +48,9 @@ pub(crate) struct World {
     /// Logs that a disk lost or damaged, on which host, and the last replica that there was then.
     pub(crate) rotten: BTreeMap<PartitionId, (usize, ReplicaId)>,
     pub(crate) damage: Budget,
+    /// Set if the damage to records is not limited by the budget.
+    pub(crate) copies: Option<Copies>,
+    pub(crate) operator: Operator,
     /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
     /// A partition whose logs a scene has deleted.
@@ -125,6 +135,8 @@ impl World {
             decay: Rng::new(seed, "decay"),
             rotten: BTreeMap::new(),
             damage: Budget::default(),
+            copies: None,
+            operator: Operator::default(),
             forgetful: None,
             wiped: None,
             hosts: (0..hosts).map(founder).collect(),
@@ -280,7 +292,7 @@ impl World {
             self.take_replies(at);
         }
         self.wrong.extend(self.agreement.check(&self.hosts).err());
-        self.check_nothing_is_given_up();
+        self.check_reported_losses();
         self.coverage.look(&self.hosts);
         if self.founders > 3 {
             self.switch_off();
@@ -348,7 +360,7 @@ impl World {
         let Some(published) = broker.views.get(&id).and_then(|view| view.published.clone()) else { return };
         let span = (published.high_watermark.0 - published.log_start.0).max(1) as u64;
         // Most offsets are skipped ones there, and a trim among them would hide what was lost before.
-        let span = if self.may_lose_records() { span.min(10) } else { span };
+        let span = if self.may_lose_records() || self.copies.is_some() { span.min(10) } else { span };
         let part = self.rng.below(span) as i64 / 2;
         let before = match self.heavy && self.rng.once_in(2) {
             true => Offset(published.high_watermark.0 - part / 4),

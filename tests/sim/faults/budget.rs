@@ -2,6 +2,8 @@
 //!
 //! A partition is damaged in one of two ways. Either one host is *expendable*: it may lose anything, any number of times, and the
 //! others stay intact. Or any host may lose entries for which a *keeper* is named, whose copies of them are never damaged.
+//!
+//! Runs with `Fault::LastCopies` apply this only to the control partition and to `__groups`.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use crate::agreement::entries;
 use crate::world::{World, partition_id};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Harm {
+pub(super) enum Harm {
     FlippedBit,
     ZeroedSector,
     UnreadableBlock,
@@ -40,6 +40,7 @@ pub(crate) enum Aim {
     Boundary,
     /// The first and the last one of the oldest segment.
     OldestSegment,
+    Entry(Index),
 }
 
 pub(crate) const AIMS: [Aim; 5] = [Aim::Any, Aim::Recent, Aim::Recent, Aim::Boundary, Aim::OldestSegment];
@@ -62,14 +63,20 @@ impl World {
         let harms =
             [(Harm::FlippedBit, 3), (Harm::ZeroedSector, 3), (Harm::UnreadableBlock, is_killed.into())];
         let harm = self.faults.weighted(&harms);
-        for &id in open.iter().filter(|id| is_killed || has_records(**id)) {
-            let Some(log) = StoredLog::read(&self.hosts[at].fs, id) else { continue };
-            for frame in self.choose_frames(log.durable(), aim) {
-                let position = frame.bytes.start + self.faults.below(frame.header.frame_bytes());
-                let Some(hit) = log.within(&frame.path, &harm.extent(position)) else { continue };
-                if self.may_damage((at, id), &hit, log.mark) {
-                    self.inflict((at, id), frame, position, harm);
-                }
+        self.destroying(&open, |world| {
+            for &id in open.iter().filter(|id| is_killed || has_records(**id)) {
+                world.damage_log((at, id), aim, harm);
+            }
+        });
+    }
+
+    fn damage_log(&mut self, (at, id): (usize, PartitionId), aim: Aim, harm: Harm) {
+        let Some(log) = StoredLog::read(&self.hosts[at].fs, id) else { return };
+        for frame in self.choose_frames(log.durable(), aim) {
+            let position = frame.bytes.start + self.faults.below(frame.header.frame_bytes());
+            let Some(hit) = log.within(&frame.path, &harm.extent(position)) else { continue };
+            if self.may_damage((at, id), &hit, log.mark) {
+                self.inflict((at, id), frame, position, harm);
             }
         }
     }
@@ -108,27 +115,11 @@ impl World {
         self.start(at);
     }
 
-    /// The budget leaves a copy of every record, so no leader may tell a reader to skip one.
-    pub(crate) fn check_nothing_is_given_up(&mut self) {
-        for &id in self.rotten.keys() {
-            for at in self.damage.hosts(id) {
-                let leads = self.probe(at, id).is_some_and(|probe| probe.ready);
-                let Some(reader) = self.reader_at(at, id).filter(|_| leads) else { continue };
-                for range in reader.damaged_and_lost().1 {
-                    if range.last >= reader.log_start() && reader.lost_at(range.last).is_some() {
-                        self.wrong.push(format!(
-                            "broker {at} gives up records of {id} that have a copy: {range:?}"
-                        ));
-                    }
-                }
-            }
-        }
-    }
-
     fn choose_frames<'a>(&mut self, frames: &'a [Frame], aim: Aim) -> Vec<&'a Frame> {
         let Some(first) = frames.first() else { return Vec::new() };
         let count = frames.len() as u64;
         match aim {
+            Aim::Entry(index) => frames.iter().filter(|frame| frame.header.index == index).collect(),
             Aim::Any => vec![&frames[self.faults.below(count) as usize]],
             Aim::Recent => vec![&frames[(count - 1 - self.faults.below(count.min(6))) as usize]],
             Aim::Boundary => {
@@ -143,21 +134,20 @@ impl World {
     }
 
     /// Whether the guarantees cover the loss of these frames. If so, it is charged to the budget.
-    fn may_damage(&mut self, (at, id): (usize, PartitionId), hit: &[&Frame], mark: Index) -> bool {
+    pub(super) fn may_damage(&mut self, (at, id): (usize, PartitionId), hit: &[&Frame], mark: Index) -> bool {
         let indexes: Vec<Index> = hit.iter().map(|frame| frame.header.index).collect();
         // Guarantee 9: damage beyond the durable mark looks like an incomplete write.
         if indexes.iter().any(|index| *index > mark) {
             return false;
+        }
+        if self.copies.is_some() && has_records(id) {
+            return true;
         }
         let is_only_bad_disk = self.damage.has_one_bad_disk;
         // A replica is replaced if it loses its end, or any entry of a state machine.
         let may_be_replaced = !has_records(id) || indexes.contains(&mark);
         if may_be_replaced || (is_only_bad_disk && !self.memory) {
             return (is_only_bad_disk || !has_records(id)) && !self.memory && self.damage.expend(id, at);
-        }
-        // Guarantee 9: while one replica is being replaced, a second that distrusts its end needs `cluster recover`.
-        if self.damage.hosts(id).any(|host| host != at) && self.has_learner(id) {
-            return false;
         }
         let first = self.other_host(at);
         for keeper in (first..self.hosts.len()).chain(0..first).filter(|host| *host != at) {
@@ -168,11 +158,6 @@ impl World {
             }
         }
         false
-    }
-
-    fn has_learner(&self, id: PartitionId) -> bool {
-        let mut known = self.hosts.iter().filter_map(|host| host.broker.as_ref()?.voters(id));
-        known.any(|voters| !voters.learners.is_empty())
     }
 
     /// Whether a replica has synced the same entry and can read it, or no longer needs it.
@@ -198,7 +183,13 @@ impl World {
         self.coverage.counts.add("damaged tails", 1);
     }
 
-    fn inflict(&mut self, (at, id): (usize, PartitionId), frame: &Frame, position: u64, harm: Harm) {
+    pub(super) fn inflict(
+        &mut self,
+        (at, id): (usize, PartitionId),
+        frame: &Frame,
+        position: u64,
+        harm: Harm,
+    ) {
         let Frame { path, header, .. } = frame;
         let bytes = harm.extent(position);
         tracing::info!(

@@ -12,10 +12,13 @@ use crate::world::{PARTITIONS, partition_id};
 
 impl Runner<'_> {
     pub(super) fn damage_sectors(&mut self, at: usize) {
+        // The checks of topics and groups tolerate no loss.
+        let keeps_copies = self.scenario.keeps_copies();
         let world = self.world();
         let aim = world.faults.pick(&AIMS);
         let mut ids = partitions();
         ids.retain(|id| world.faults.once_in(if has_records(*id) { 2 } else { 12 }));
+        ids.retain(|id| has_records(*id) || keeps_copies);
         self.damage_and_promote(at, &ids, aim);
     }
 
@@ -120,7 +123,7 @@ impl Runner<'_> {
             world.crash_as(at, Crash::ProcessDies);
             world.crash(intact);
             for id in (0..PARTITIONS as u32).map(partition_id) {
-                world.damage_both_sides_of_mark(at, id);
+                world.destroying(&[id], |world| world.damage_both_sides_of_mark(at, id));
             }
         }
         self.keep_down(at, 0);
@@ -153,7 +156,7 @@ impl Runner<'_> {
     }
 
     /// If a broker is down, it is started after exactly so many ticks.
-    fn keep_down(&mut self, at: usize, ticks: u64) {
+    pub(super) fn keep_down(&mut self, at: usize, ticks: u64) {
         self.world().hosts[at].down_until = u64::MAX;
         self.advance(ticks);
         let world = self.world();

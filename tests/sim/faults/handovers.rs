@@ -13,7 +13,7 @@ use crate::world::World;
 
 impl World {
     /// Sends a request to a broker that considers itself the leader, and ignores the response.
-    pub(super) fn call_leader(&mut self, id: PartitionId, call: Call) {
+    pub(crate) fn call_leader(&mut self, id: PartitionId, call: Call) {
         let leads =
             |at: &usize| !self.hosts[*at].paused && self.probe(*at, id).is_some_and(|probe| probe.ready);
         let Some(at) = (0..self.hosts.len()).find(leads) else { return };

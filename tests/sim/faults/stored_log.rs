@@ -1,21 +1,26 @@
-//! Finds the entries of a log on a disk, so that damage can be aimed at them.
+//! Finds the entries of a log on a disk, so that damage can be aimed at them and its effect can be judged.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use caudal_broker::ids::{Index, PartitionId};
+use caudal_broker::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker::log::{FRAME_HEADER_BYTES, FrameHeader, Fs, MARK_UNKNOWN, MetaLog, OpenMode, paths};
 use caudal_harness::lying_fs::{LyingFs, ROOT};
 
+use super::damage::has_records;
+use crate::hosts::Host;
 use crate::rot::FRAMES_AT;
 
-pub(super) struct Frame {
-    pub(super) path: PathBuf,
-    pub(super) bytes: Range<u64>,
-    pub(super) header: FrameHeader,
+/// The unit in which a disk fails to read.
+const BLOCK_BYTES: usize = 4096;
+
+pub(crate) struct Frame {
+    pub(crate) path: PathBuf,
+    pub(crate) bytes: Range<u64>,
+    pub(crate) header: FrameHeader,
 }
 
-pub(super) struct StoredLog {
+pub(crate) struct StoredLog {
     /// Those with a valid header, in order. Of a segment with a destroyed header, only the frames before it.
     pub(super) frames: Vec<Frame>,
     /// The durable mark.
@@ -25,7 +30,7 @@ pub(super) struct StoredLog {
 }
 
 impl StoredLog {
-    pub(super) fn read(fs: &LyingFs, id: PartitionId) -> Option<StoredLog> {
+    pub(crate) fn read(fs: &LyingFs, id: PartitionId) -> Option<StoredLog> {
         let root = Path::new(ROOT);
         let meta = MetaLog::peek(fs, root).ok()?.remove(&id)?;
         if meta.removed || meta.durable_index == MARK_UNKNOWN {
@@ -55,7 +60,7 @@ impl StoredLog {
     }
 
     /// The frames up to the durable mark.
-    pub(super) fn durable(&self) -> &[Frame] {
+    pub(crate) fn durable(&self) -> &[Frame] {
         &self.frames[..self.frames.partition_point(|frame| frame.header.index <= self.mark)]
     }
 
@@ -69,4 +74,60 @@ impl StoredLog {
         let has_successor = self.frames.iter().any(|frame| frame.header.index == last.header.index.next());
         (last.bytes.end >= bytes.end || has_successor).then_some(found)
     }
+}
+
+/// The batches with valid checksums that a host has synced, including those between damaged ones.
+pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, FrameHeader)> {
+    let root = Path::new(ROOT);
+    let records = MetaLog::peek(&*host.fs, root).unwrap_or_default();
+    let mut batches = Vec::new();
+    for &id in ids.iter().filter(|id| has_records(**id)) {
+        let Some(meta) = records.get(&id).filter(|meta| !meta.removed) else { continue };
+        let probe = host.broker.as_ref().and_then(|broker| broker.probe(id));
+        let synced = probe.map_or(Index(meta.durable_index), |probe| probe.persisted);
+        let directory = paths::partition_dir(root, id, meta.generation);
+        let names = host.fs.list(&directory).unwrap_or_default();
+        for name in names.iter().filter(|name| paths::segment_sequence(name).is_some()) {
+            for header in intact_frames(&readable_bytes(&host.fs, &directory.join(name))) {
+                if header.count > 0 && (meta.first_index..=synced.0).contains(&header.index.0) {
+                    batches.push((id, ReplicaId(meta.replica_id), header));
+                }
+            }
+        }
+    }
+    batches
+}
+
+/// The content of a file, with zeros in place of unreadable blocks.
+fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
+    let Ok(file) = fs.open(path, OpenMode::Read) else { return Vec::new() };
+    let mut bytes = vec![0; file.len().unwrap_or_default() as usize];
+    if file.read_at(&mut bytes, 0).is_err() {
+        for (number, block) in bytes.chunks_mut(BLOCK_BYTES).enumerate() {
+            drop(file.read_at(block, (number * BLOCK_BYTES) as u64));
+        }
+    }
+    bytes
+}
+
+fn intact_frames(bytes: &[u8]) -> Vec<FrameHeader> {
+    let mut frames = Vec::new();
+    let mut position = FRAMES_AT as usize;
+    while let Some(rest) = bytes.get(position..).filter(|rest| rest.contains(&b'C')) {
+        // Every frame begins with `CDLF`.
+        position += rest.iter().take_while(|byte| **byte != b'C').count();
+        let header = bytes.get(position..position + FRAME_HEADER_BYTES).map(FrameHeader::parse);
+        let Some(Ok(header)) = header else {
+            position += 1;
+            continue;
+        };
+
+        let end = position + header.frame_bytes() as usize;
+        if bytes.get(position + FRAME_HEADER_BYTES..end).is_some_and(|payload| header.check_payload(payload))
+        {
+            frames.push(header);
+        }
+        position = end;
+    }
+    frames
 }

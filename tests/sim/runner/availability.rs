@@ -1,17 +1,23 @@
-//! Damage on one of three running brokers must not stop a partition for longer than a failover.
+//! Damage on one of three brokers must not stop a partition for longer than a failover, or a repair.
 
 use std::collections::BTreeMap;
 
 use caudal_broker::ids::{Index, PartitionId};
 
-use super::healing::{Healing, pulse};
+use super::healing::{Healing, has_converged_without, pulse};
 use super::narrator::Narrator;
 use crate::agreement::standing;
 use crate::faults::damage::AIMS;
-use crate::world::{PARTITIONS, World, partition_id};
+use crate::world::{PARTITIONS, World, partition_id, record_partitions};
 
 /// Enough for several elections with split votes.
 const STALL_TICKS_MAX: u64 = 80;
+
+/// Enough for the repair of two segments, and then for those elections.
+const REPAIR_TICKS_MAX: u64 = 150;
+
+/// Longer than a leader stays one without a majority.
+const STEP_DOWN_TICKS: u64 = 25;
 
 /// For how long the writers continue after the damage.
 const WRITING_TICKS: u64 = 25;
@@ -58,6 +64,43 @@ pub(super) fn require_commits_despite_damage(cluster: &mut dyn Healing, at: usiz
             return;
         }
     }
+}
+
+/// After a graceful shutdown, a damaged replica has no doubt about its tail, so it needs only one of the two others.
+pub(super) fn require_leaders_after_shutdown(cluster: &mut dyn Healing) {
+    let world = cluster.world();
+    if !world.wrong.is_empty() {
+        return;
+    }
+    let at = world.faults.below(3) as usize;
+    let down = world.other_host(at);
+    tracing::info!("host {at} shuts down and is damaged, and must not need host {down}");
+    world.crash(down);
+    if !world.shut_down_and_damage(at) {
+        return;
+    }
+
+    let mut narrator = Narrator::default();
+    for _ in 0..STEP_DOWN_TICKS {
+        pulse(cluster, &mut narrator);
+    }
+    cluster.world().start(at);
+
+    let mut waiting = record_partitions();
+    for _ in 0..REPAIR_TICKS_MAX {
+        pulse(cluster, &mut narrator);
+        let world = cluster.world();
+        waiting.retain(|id| world.probe(at, *id).is_none() || !has_converged_without(world, down, *id));
+        if waiting.is_empty() || !world.wrong.is_empty() {
+            return world.coverage.counts.add("elections after a shutdown with damage", 1);
+        }
+    }
+    let world = cluster.world();
+    let state = standing(&world.hosts, waiting[0]);
+    world.wrong.push(format!(
+        "no leader after a graceful shutdown of broker {at}: {:?}, {state}",
+        world.health_report()
+    ));
 }
 
 fn end_of_leader(world: &World, id: PartitionId) -> Option<Index> {

@@ -11,7 +11,15 @@ const EXTRA_RUNS_MAX: u64 = 10;
 
 /// The scenarios of a workload and a cluster size. A test has few seeds, so it takes only long runs with many kinds of faults.
 pub(crate) fn scenarios(workload: WorkloadKind, brokers: usize) -> impl Iterator<Item = Scenario> {
-    (0..).map(Scenario::new).filter(move |scenario| {
+    scenarios_from(0, workload, brokers)
+}
+
+pub(crate) fn scenarios_from(
+    first: u64,
+    workload: WorkloadKind,
+    brokers: usize,
+) -> impl Iterator<Item = Scenario> {
+    (first..).map(Scenario::new).filter(move |scenario| {
         let is_thorough = scenario.steps >= 1000 && scenario.kinds_of_faults().count() >= 5;
         scenario.workload == workload && scenario.brokers == brokers && is_thorough
     })

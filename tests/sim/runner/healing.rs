@@ -9,7 +9,7 @@ use caudal_broker::shard::ShardInput;
 use super::narrator::Narrator;
 use crate::agreement::{partitions, standing};
 use crate::hosts::node;
-use crate::world::World;
+use crate::world::{World, record_partitions};
 
 /// How long each phase may take.
 const SECONDS: usize = 180;
@@ -34,7 +34,7 @@ pub(crate) trait Healing {
     fn finish(&mut self) {}
 }
 
-/// Disks, clocks and the network work from now on. Brokers that are down stay down.
+/// Disks, clocks and the network work from now on. Brokers that are down stay down, and some disks stay full.
 pub(crate) fn end_faults(cluster: &mut dyn Healing) {
     tracing::info!("the faults end");
     cluster.end_faults();
@@ -43,7 +43,9 @@ pub(crate) fn end_faults(cluster: &mut dyn Healing) {
     world.resume();
     for at in 0..world.hosts.len() {
         let host = &mut world.hosts[at];
-        host.fs.set_quota(None);
+        if !host.stays_full {
+            host.fs.set_quota(None);
+        }
         host.ahead_ms = 0;
         host.slow_until = 0;
         // After a failed disk operation, a partition may stay closed until the next start.
@@ -55,6 +57,8 @@ pub(crate) fn end_faults(cluster: &mut dyn Healing) {
 }
 
 /// One broker stays down or isolated. The others must commit in each partition of which they have no damaged replica.
+///
+/// If last copies may be destroyed, the operator sometimes gives that broker up. All partitions with records must then commit.
 pub(super) fn require_progress_of_majority(cluster: &mut dyn Healing) {
     let world = cluster.world();
     let hosts = world.hosts.len();
@@ -78,21 +82,38 @@ pub(super) fn require_progress_of_majority(cluster: &mut dyn Healing) {
 
     let mut waiting = partitions();
     waiting.retain(|id| world.damage.hosts(*id).all(|at| at == broken));
+    if world.copies.is_some() && world.faults.once_in(2) {
+        tracing::info!("the operator gives up host {broken}");
+        world.crash(broken);
+        world.operator.lost_host = Some(broken);
+        world.announce_lost_host();
+        waiting.extend(record_partitions());
+    }
+
     let mut narrator = Narrator::default();
-    for _ in 0..SECONDS * 10 {
+    for tick in 0..SECONDS * 10 {
+        let world = cluster.world();
+        if world.operator.lost_host.is_some() && tick % 10 == 0 {
+            (0..hosts).for_each(|at| world.scrub_damaged_logs(at));
+            world.apply_remedies();
+        }
         pulse(cluster, &mut narrator);
         let world = cluster.world();
         waiting.retain(|id| !has_converged_without(world, broken, *id));
         if waiting.is_empty() || !world.wrong.is_empty() {
+            world.operator.lost_host = None;
             return world.coverage.counts.add("converged majorities", 1);
         }
     }
     let world = cluster.world();
-    world.wrong.push(format!("no progress without broker {broken}: {}", standing(&world.hosts, waiting[0])));
+    let state = standing(&world.hosts, waiting[0]);
+    world
+        .wrong
+        .push(format!("no progress without broker {broken}: {state}\nhealth: {:#?}", world.health_report()));
 }
 
 /// Whether the other replicas have a leader that has committed its whole log, and they all have that log.
-fn has_converged_without(world: &World, broken: usize, id: PartitionId) -> bool {
+pub(super) fn has_converged_without(world: &World, broken: usize, id: PartitionId) -> bool {
     let others = (0..world.hosts.len()).filter(|at| *at != broken);
     let probes: Vec<_> = others.filter_map(|at| world.probe(at, id)).collect();
     let Some(leader) = probes.iter().find(|probe| probe.ready && probe.commit == probe.last) else {
@@ -130,17 +151,19 @@ pub(super) fn settle(cluster: &mut dyn Healing, phase: &str) {
             return;
         }
         cluster.world().maintain();
+        cluster.world().apply_remedies();
         cluster.retry();
         for _ in 0..10 {
             pulse(cluster, &mut narrator);
         }
-        match cluster.settled() {
+        match cluster.world().check_remedies_are_done().and_then(|()| cluster.settled()) {
             Ok(()) => return,
             Err(why) => unfinished = why,
         }
         tracing::info!("not settled: {unfinished}");
     }
-    cluster.world().wrong.push(format!("{phase}: {unfinished}"));
+    let world = cluster.world();
+    world.wrong.push(format!("{phase}: {unfinished}\nhealth: {:#?}", world.health_report()));
 }
 
 pub(super) fn pulse(cluster: &mut dyn Healing, narrator: &mut Narrator) {

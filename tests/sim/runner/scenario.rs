@@ -3,7 +3,8 @@
 //! Each run has only some kinds of faults, at its own rates ("swarm testing"). With all kinds in every run, frequent ones would
 //! undo the states that rare ones need.
 
-use crate::faults::{FAULTS, Fault};
+use crate::copies::Copies;
+use crate::faults::{FAULTS, Fault, SEVERE_FAULTS};
 use crate::rng::Rng;
 use crate::world::World;
 
@@ -26,6 +27,9 @@ const WORKLOADS: [(WorkloadKind, u64); 6] = [
     (WorkloadKind::Tiering, 3),
     (WorkloadKind::Import, 1),
 ];
+
+/// Lower seeds have no [`SEVERE_FAULTS`]: the fixed tests use them, and planted bugs rely on the course of those runs.
+pub(crate) const FIRST_SEVERE_SEED: u64 = 1_000_000;
 
 /// Each number of brokers with its share of the seeds.
 const SIZES: [(usize, u64); 3] = [(1, 2), (3, 7), (5, 1)];
@@ -109,7 +113,40 @@ impl Scenario {
                 }
             }
         }
+        if seed >= FIRST_SEVERE_SEED {
+            scenario.add_severe_faults();
+        }
         scenario
+    }
+
+    fn add_severe_faults(&mut self) {
+        let mut rng = Rng::new(self.seed, "severe faults");
+        for (fault, weight) in SEVERE_FAULTS {
+            let tenths = if fault == Fault::LastCopies { 8 } else { 5 };
+            if fault.applies_to(self) && rng.below(10) < tenths {
+                self.faults.push((fault, weight * rng.pick(&[1, 2, 4])));
+            }
+        }
+        // A log needs several segments to lose one.
+        self.rolls_by_age |= self.has(Fault::DeletedFiles) || self.has(Fault::DamageAfterShutdown);
+        if !self.has(Fault::LastCopies) {
+            return;
+        }
+
+        // Without these files, nothing says which entries a disk had synced.
+        self.faults.retain(|(fault, _)| !matches!(fault, Fault::LostMetaLog | Fault::LostJournal));
+        self.bad_disk = None;
+        // Lone brokers and moves can have these too now.
+        for (fault, weight) in [(Fault::BadSector, 8), (Fault::LostLog, 2)] {
+            if !self.has(fault) && rng.once_in(2) {
+                self.faults.push((fault, weight));
+            }
+        }
+    }
+
+    /// Whether another replica can keep a copy of what is damaged. A move may drop that one before the damage is noticed.
+    pub(crate) fn keeps_copies(&self) -> bool {
+        self.brokers > 1 && !self.has(Fault::Operator)
     }
 
     pub(crate) fn has(&self, fault: Fault) -> bool {
@@ -136,6 +173,20 @@ impl Scenario {
         rng.weighted(&self.faults)
     }
 
+    /// A severe fault is preferred, because its effects then remain for the operator.
+    pub(super) fn choose_last_fault(&self, rng: &mut Rng) -> Fault {
+        let mut severe = self.faults.clone();
+        severe.retain(|(fault, _)| SEVERE_FAULTS.iter().any(|(kind, _)| kind == fault));
+        if severe.is_empty() || rng.once_in(3) { self.choose_fault(rng) } else { rng.weighted(&severe) }
+    }
+
+    /// Whether a broker is damaged after a graceful shutdown once more, after the other faults have ended.
+    pub(super) fn tests_shutdown(&self) -> bool {
+        self.workload == WorkloadKind::Records
+            && self.has(Fault::DamageAfterShutdown)
+            && self.seed.is_multiple_of(2)
+    }
+
     /// The world before any broker has started.
     pub(super) fn world(&self) -> World {
         let mut world = World::new(self.seed, self.brokers);
@@ -146,6 +197,8 @@ impl Scenario {
         world.indexes_often = self.indexes_often;
         world.meta_bytes = self.meta_bytes;
         world.damage.has_one_bad_disk = self.bad_disk.is_some();
+        world.copies = self.has(Fault::LastCopies).then(Copies::default);
+        world.agreement.allows_losses = world.copies.is_some();
         world.traced = self.is_hashed;
         if self.has_little_memory {
             world.shard_memory.uncommitted_bytes = 1024;

@@ -11,7 +11,7 @@ use caudal_broker::state::{NewTopic, Request};
 
 impl World {
     /// Asks for a topic whose partitions have one replica each.
-    fn create_alone(&mut self, partitions: i32) -> Vec<PartitionId> {
+    pub(super) fn create_alone(&mut self, partitions: i32) -> Vec<PartitionId> {
         let topic = TopicId::from_slice(&[7; 16]).expect("an id");
         let (name, configs) = ("alone".to_owned(), Default::default());
         let new = NewTopic {
@@ -37,7 +37,7 @@ impl World {
     }
 
     /// A broker that waits for something tries again.
-    fn start_if_down(&mut self, at: usize) {
+    pub(super) fn start_if_down(&mut self, at: usize) {
         if self.hosts[at].broker.is_none() {
             self.start(at);
         }

@@ -1,0 +1,153 @@
+//! The checks of remedies and of lost records can fail.
+
+use std::path::Path;
+
+use caudal_broker::ids::Offset;
+use caudal_broker::log::{Fs, paths};
+use caudal_harness::history::Event;
+use caudal_harness::lying_fs::ROOT;
+
+use super::*;
+use crate::copies::Copies;
+use crate::faults::stored_log::StoredLog;
+
+/// Brokers whose copies are tracked, with three committed records in partition 0.
+fn with_records(brokers: usize) -> (World, PartitionId) {
+    let mut world = World::new(7, brokers);
+    world.copies = Some(Copies::default());
+    world.agreement.allows_losses = true;
+    world.found();
+    world.network.faulty = false;
+    world.pulses(30);
+
+    let id = partition_id(0);
+    for _ in 0..3 {
+        assert!(world.is_acknowledged(id));
+    }
+    world.pulses(30);
+    world.check_replicas();
+    (world, id)
+}
+
+fn delete_log(world: &mut World, at: usize, id: PartitionId) {
+    assert!(world.write_back(at));
+    world.crash_as(at, Crash::ProcessDies);
+    world.note_damage(at, &[id]);
+    world.hosts[at].fs.remove_dir_all(&paths::partition_home(Path::new(ROOT), id)).expect("a log");
+}
+
+/// Lets the operator work for at most so many seconds. Returns whether the partition has a leader then.
+fn operate(world: &mut World, id: PartitionId, seconds: usize) -> bool {
+    for _ in 0..seconds {
+        world.apply_remedies();
+        world.pulses(10);
+        world.check_replicas();
+        if world.leader(id).is_some() {
+            return true;
+        }
+    }
+    false
+}
+
+fn check_final_reads(world: &mut World) -> Vec<String> {
+    world.history.push(Event::FinalReads);
+    world.read_all(0);
+    world.check_copies_are_kept();
+    std::mem::take(&mut world.wrong)
+}
+
+/// Two of three brokers restart without their logs.
+fn without_quorum() -> (World, PartitionId) {
+    let (mut world, id) = with_records(3);
+    world.destroying(&[id], |world| (0..2).for_each(|at| delete_log(world, at, id)));
+    (0..2).for_each(|at| world.start(at));
+    world.pulses(40);
+    (world, id)
+}
+
+#[test]
+fn the_operator_recovers_a_partition_only_if_health_says_so() {
+    let (mut world, id) = without_quorum();
+    let reports = [0, 1].map(|at| std::mem::take(&mut world.hosts[at].broker.as_mut().unwrap().closures));
+    assert!(!operate(&mut world, id, 15));
+
+    for (at, closures) in reports.into_iter().enumerate() {
+        world.hosts[at].broker.as_mut().unwrap().closures = closures;
+    }
+    assert!(operate(&mut world, id, 15));
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
+}
+
+#[test]
+fn a_recovery_that_drops_the_copy_of_a_reachable_replica_is_detected() {
+    for is_fault in [true, false] {
+        let (mut world, id) = without_quorum();
+        // Unless it is a fault, this stands for a recovery that ignores the last replica.
+        if is_fault {
+            world.destroying(&[id], |world| delete_log(world, 2, id));
+        } else {
+            delete_log(&mut world, 2, id);
+        }
+        world.start(2);
+        assert!(operate(&mut world, id, 30));
+
+        let violations = check_final_reads(&mut world);
+        assert_eq!(violations.len(), if is_fault { 0 } else { 3 }, "{violations:?}");
+        assert!(violations.iter().all(|text| text.contains("had an intact copy")), "{violations:?}");
+    }
+}
+
+#[test]
+fn a_reported_loss_is_excused_only_for_the_records_that_a_fault_destroyed() {
+    let (mut world, id) = with_records(1);
+    assert!(world.write_back(0));
+    let log = StoredLog::read(&world.hosts[0].fs, id).expect("a log");
+    let batches: Vec<_> = log.durable().iter().filter(|frame| frame.header.count > 0).collect();
+    let flip = |world: &mut World, offset: usize| {
+        let frame = batches[offset];
+        world.hosts[0].fs.flip(&frame.path, frame.bytes.end - 1, 1).expect("a segment");
+        world.note_damage(0, &[id]);
+    };
+    let await_loss = |world: &mut World, offset| {
+        for _ in 0..10 {
+            world.scrub_damaged_logs(0);
+            world.tell(0, &|| ShardInput::Machine(Input::PeerUp(node(1))));
+            world.pulses(20);
+            if world.reader_at(0, id).expect("a log").lost_at(Offset(offset)).is_some() {
+                break;
+            }
+        }
+        world.check_replicas();
+        std::mem::take(&mut world.wrong)
+    };
+
+    world.destroying(&[id], |world| flip(world, 0));
+    assert_eq!(await_loss(&mut world, 0), [""; 0]);
+
+    // The checker takes this for a copy that the broker has given up.
+    flip(&mut world, 1);
+    let violations = await_loss(&mut world, 1);
+    assert!(violations.iter().any(|text| text.contains("intact copy of offset 1")), "{violations:?}");
+}
+
+#[test]
+fn a_quarantined_replica_gets_disk_space_only_if_health_asks_for_it() {
+    let (mut world, id) = with_records(3);
+    let log = StoredLog::read(&world.hosts[0].fs, id).expect("a log");
+    let frame = log.durable().iter().find(|frame| frame.header.count > 0).expect("a batch");
+    assert!(world.write_back(0));
+    world.crash_as(0, Crash::ProcessDies);
+    let host = &mut world.hosts[0];
+    host.fs.flip(&frame.path, frame.bytes.end - 1, 1).expect("a segment");
+    drop(host.fs.remove_file(&frame.path.with_extension("idx")));
+    host.fs.set_quota(Some(host.fs.used()));
+    host.stays_full = true;
+    world.start(0);
+    world.pulses(20);
+
+    for (report, is_remedy) in [("the replica is damaged", false), ("the repair needs disk space", true)] {
+        world.hosts[0].broker.as_mut().unwrap().damage.insert(id, Some(report.to_owned()));
+        (0..10).for_each(|_| world.apply_remedies());
+        assert_eq!(world.check_remedies_are_done().is_ok(), is_remedy);
+    }
+}
