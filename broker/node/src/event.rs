@@ -199,6 +199,8 @@ pub enum LogEvent {
         why: String,
         /// The last entry that was durable in it.
         durable: Index,
+        /// The term in its meta record; 0 if that is lost too.
+        term: Term,
     },
     /// Entries up to an index are written, not synced.
     Written {

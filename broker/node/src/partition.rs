@@ -51,7 +51,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, Kind, LogStart, ProducerFrame};
 use caudal_broker_state::{FinalRepair, Producers, ReplicaReport, TopicConfig};
@@ -303,8 +303,8 @@ impl Partition {
     }
 
     /// Called when the replica's log is gone: the replica never takes part again.
-    fn lost(&mut self, why: &str, durable: Index, shard: &mut ShardState) {
-        self.left = Some(Box::new(status::without_log(self.placement.here, durable)));
+    fn lost(&mut self, why: &str, durable: Index, term: Term, shard: &mut ShardState) {
+        self.left = Some(Box::new(status::without_log(self.placement.here, durable, term)));
         self.close(&format!("{why}{}", self.advice_after_loss()), shard);
     }
 

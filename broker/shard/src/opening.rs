@@ -86,20 +86,21 @@ impl Shard {
         match self.logs.take_found(&partition).map(|Found { meta, log }| (meta, log)) {
             Some((meta, Ok(recovered))) => self.opened(now, partition, meta, recovered),
             Some((meta, Err(error))) if !matches!(error, OpenError::NotMade { .. }) => {
-                self.open_failed(now, partition, &error);
+                self.open_failed(now, partition, &meta, &error);
                 // The record stays until the replica is deleted.
                 self.logs.set(partition, LogState::found(meta, Err(error)));
             }
             // Local retention may have left no entry below the durable mark, but later ones may have been acknowledged.
             Some((meta, Err(error))) if !meta.head.is_empty() => {
                 let why = "the local segments of this tiered replica are missing".to_owned();
-                self.log_event(now, partition, LogEvent::Lost { why, durable: Index(meta.durable_index) });
+                let lost = LogEvent::Lost { why, durable: Index(meta.durable_index), term: Term(meta.term) };
+                self.log_event(now, partition, lost);
                 self.logs.set(partition, LogState::found(meta, Err(error)));
             }
             // Replicas that are older than this broker's records may have existed here.
             None if partition != PartitionId::CONTROL && replica < self.control => {
                 let why = "this broker lost its data, including all of this replica".to_owned();
-                self.log_event(now, partition, LogEvent::Lost { why, durable: Index(0) });
+                self.log_event(now, partition, LogEvent::Lost { why, durable: Index(0), term: Term(0) });
             }
             recorded => {
                 let voters = Voters { voters, ..Voters::default() };
@@ -115,13 +116,21 @@ impl Shard {
         }
     }
 
-    pub(super) fn open_failed(&mut self, now: Now, partition: PartitionId, error: &OpenError) {
+    pub(super) fn open_failed(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        meta: &PartitionMeta,
+        error: &OpenError,
+    ) {
         self.repairs.remove(&partition);
         let why = error.to_string();
         let event = match error {
             OpenError::Missing { durable, .. }
             | OpenError::State { durable, .. }
-            | OpenError::Snapshot { durable, .. } => LogEvent::Lost { why, durable: *durable },
+            | OpenError::Snapshot { durable, .. } => {
+                LogEvent::Lost { why, durable: *durable, term: Term(meta.term) }
+            }
             _ => LogEvent::OpenFailed(why),
         };
         self.log_event(now, partition, event);
@@ -163,7 +172,7 @@ impl Shard {
         let of_log = log_config_of(partition, &self.logs.topic(&partition).config);
         match open(Arc::clone(&self.fs), &self.root, partition, &meta, of_log) {
             Ok(recovered) => self.opened(now, partition, meta, recovered),
-            Err(error) => self.open_failed(now, partition, &error),
+            Err(error) => self.open_failed(now, partition, &meta, &error),
         }
     }
 
@@ -179,7 +188,7 @@ impl Shard {
             Ok(snapshot) => snapshot,
             // If the partition has a majority elsewhere, another replica will replace this one.
             Err(error) => {
-                self.open_failed(now, partition, &error);
+                self.open_failed(now, partition, &meta, &error);
                 self.logs.set(partition, LogState::found(meta, Err(error)));
                 return;
             }

@@ -55,7 +55,7 @@ impl Shard {
         match opened {
             Ok(recovered) => self.opened(now, partition, meta, recovered),
             Err(error) => {
-                self.open_failed(now, partition, &error);
+                self.open_failed(now, partition, &meta, &error);
                 self.logs.set(partition, LogState::found(meta, Err(error)));
             }
         }

@@ -151,3 +151,14 @@ fn a_quarantined_replica_gets_disk_space_only_if_health_asks_for_it() {
         assert_eq!(world.check_remedies_are_done().is_ok(), is_remedy);
     }
 }
+
+/// Kafka's clients ignore metadata with an older leader epoch.
+#[test]
+fn a_recovery_without_any_log_does_not_reuse_a_term() {
+    let (mut world, id) = with_records(1);
+    let term = world.probe(0, id).expect("a replica").term;
+    world.destroying(&[id], |world| delete_log(world, 0, id));
+    world.start(0);
+    assert!(operate(&mut world, id, 30));
+    assert!(world.probe(0, id).expect("a replica").term > term);
+}

@@ -19,7 +19,7 @@ impl Partition {
     ) {
         match event {
             LogEvent::OpenFailed(why) => self.close(&why, shard),
-            LogEvent::Lost { why, durable } => self.lost(&why, durable, shard),
+            LogEvent::Lost { why, durable, term } => self.lost(&why, durable, term, shard),
             LogEvent::Written { index, term } => self.written(index, term, shard),
             LogEvent::Persisted { incarnation, ready } if incarnation == self.incarnation => {
                 self.step(shard, |replica| replica.persisted(ready));

@@ -268,9 +268,9 @@ pub(super) fn without_its_end(replica_start: &ReplicaStart) -> ReplicaReport {
 }
 
 /// The report for a replica whose log is gone; `durable` was its last durable entry.
-pub(super) fn without_log(replica: ReplicaId, durable: Index) -> ReplicaReport {
+pub(super) fn without_log(replica: ReplicaId, durable: Index, term: Term) -> ReplicaReport {
     let missing_entries = durable.0.saturating_sub(FIRST_INDEX.0 - 1);
-    ReplicaReport { missing_entries, ..nothing_known(replica, Condition::LostLog) }
+    ReplicaReport { missing_entries, term, ..nothing_known(replica, Condition::LostLog) }
 }
 
 fn nothing_known(replica: ReplicaId, condition: Condition) -> ReplicaReport {
