@@ -35,7 +35,7 @@ fn start_with_new_control(world: &mut World, at: usize) {
         }
         world.pulses(5);
     }
-    assert!(control(world) > lost);
+    assert!(control(world) > lost, "{:?}", world.wrong);
 }
 
 #[test]

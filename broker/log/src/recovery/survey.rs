@@ -231,9 +231,9 @@ fn find_all(
 
 fn none(dir: &Path, meta: &PartitionMeta) -> OpenError {
     let path = dir.to_owned();
-    // The replica had entries if its commit index says so, or if a record switched to a later generation: the files of that
-    // generation were durable before the record.
-    let switched = meta.generation > FIRST_GENERATION;
+    // The replica had entries if its commit index says so, or if a record switched to a later generation or to a
+    // snapshot: their files were durable before the record.
+    let switched = meta.generation > FIRST_GENERATION || meta.snapshot_index > 0;
     if switched || meta.durable_index >= meta.first_index || meta.commit >= meta.first_index {
         let durable = meta.durable_index.max(meta.commit);
         return OpenError::Missing {
