@@ -11,7 +11,7 @@ use caudal_broker::log::OffsetRange;
 use caudal_broker::state::Catalog;
 use caudal_harness::history::Event;
 
-use crate::faults::stored_log::intact_batches;
+use crate::faults::stored_log::{IntactFrame, intact_batches};
 use crate::hosts::node;
 use crate::world::{World, partition_id, record_partitions};
 
@@ -24,6 +24,8 @@ struct Batch {
     end: i64,
     /// The replicas that had an intact copy when one was last seen. Empty if a fault has destroyed all of them.
     holders: BTreeSet<ReplicaId>,
+    /// Whether all those copies were between two damaged headers.
+    is_enclosed: bool,
 }
 
 #[derive(Default)]
@@ -41,6 +43,10 @@ impl Copies {
     /// Guarantee 9: a replica that is replaced or moved away loses its copies. A recovery has no such excuse.
     fn keeper(&self, id: PartitionId, batch: &Batch) -> Option<ReplicaId> {
         let placement = self.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
+        // Guarantee 8: a sole replica cannot verify the frames between two damaged headers.
+        if batch.is_enclosed && placement.is_some_and(|it| it.replicas.len() == 1) {
+            return None;
+        }
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
         batch.holders.iter().copied().find(|replica| is_placed(*replica) || self.recovered.contains(replica))
@@ -89,12 +95,14 @@ impl World {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
         for host in self.hosts.iter().filter(|host| !host.gone) {
-            for (id, replica, header) in intact_batches(host, ids) {
+            for (id, replica, IntactFrame { header, is_enclosed }) in intact_batches(host, ids) {
                 let key = (id, header.base_offset.0, header.term);
                 let batch = copies.batches.entry(key).or_default();
                 if found.insert(key) {
                     batch.holders.retain(|holder| copies.recovered.contains(holder));
+                    batch.is_enclosed = true;
                 }
+                batch.is_enclosed &= is_enclosed;
                 batch.end = header.next_offset().0;
                 batch.holders.insert(replica);
             }

@@ -76,8 +76,14 @@ impl StoredLog {
     }
 }
 
+pub(crate) struct IntactFrame {
+    pub(crate) header: FrameHeader,
+    /// Whether its file has damaged headers both before and after it.
+    pub(crate) is_enclosed: bool,
+}
+
 /// The batches with valid checksums that a host has synced, including those between damaged ones.
-pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, FrameHeader)> {
+pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, IntactFrame)> {
     let root = Path::new(ROOT);
     let records = MetaLog::peek(&*host.fs, root).unwrap_or_default();
     let mut batches = Vec::new();
@@ -88,9 +94,9 @@ pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(Partition
         let directory = paths::partition_dir(root, id, meta.generation);
         let names = host.fs.list(&directory).unwrap_or_default();
         for name in names.iter().filter(|name| paths::segment_sequence(name).is_some()) {
-            for header in intact_frames(&readable_bytes(&host.fs, &directory.join(name))) {
-                if header.count > 0 && (meta.first_index..=synced.0).contains(&header.index.0) {
-                    batches.push((id, ReplicaId(meta.replica_id), header));
+            for frame in intact_frames(&readable_bytes(&host.fs, &directory.join(name))) {
+                if frame.header.count > 0 && (meta.first_index..=synced.0).contains(&frame.header.index.0) {
+                    batches.push((id, ReplicaId(meta.replica_id), frame));
                 }
             }
         }
@@ -110,8 +116,11 @@ fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
     bytes
 }
 
-fn intact_frames(bytes: &[u8]) -> Vec<FrameHeader> {
+fn intact_frames(bytes: &[u8]) -> Vec<IntactFrame> {
+    // Each frame with the number of gaps before it.
     let mut frames = Vec::new();
+    let mut gaps = 0;
+    let mut end = FRAMES_AT as usize;
     let mut position = FRAMES_AT as usize;
     while let Some(rest) = bytes.get(position..).filter(|rest| rest.contains(&b'C')) {
         // Every frame begins with `CDLF`.
@@ -122,12 +131,14 @@ fn intact_frames(bytes: &[u8]) -> Vec<FrameHeader> {
             continue;
         };
 
-        let end = position + header.frame_bytes() as usize;
+        gaps += usize::from(position > end);
+        end = position + header.frame_bytes() as usize;
         if bytes.get(position + FRAME_HEADER_BYTES..end).is_some_and(|payload| header.check_payload(payload))
         {
-            frames.push(header);
+            frames.push((header, gaps));
         }
         position = end;
     }
-    frames
+    let frames = frames.into_iter();
+    frames.map(|(header, before)| IntactFrame { header, is_enclosed: before > 0 && before < gaps }).collect()
 }
