@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Only in ways that a start notices. Guarantee 4 promises nothing if an unnoticed loss meets damage on the other replicas.
-    fn lose_log_without_budget(&mut self, at: usize, id: PartitionId) {
+    pub(crate) fn lose_log_without_budget(&mut self, at: usize, id: PartitionId) {
         if self.probe(at, id).is_none() || !self.write_back(at) {
             return;
         }

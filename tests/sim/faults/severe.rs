@@ -105,11 +105,15 @@ impl World {
         }
     }
 
-    /// The same entry is damaged on every replica that has it.
+    /// The same entry is damaged on every replica that has it, or two replicas lose their logs.
     pub(super) fn damage_last_copies(&mut self, first: usize) {
         let id = self.faults.pick(&record_partitions()[..if self.heavy { 1 } else { 3 }]);
         let hosts = self.hosts.len();
         let order: Vec<usize> = (first..hosts).chain(0..first).collect();
+        if self.faults.once_in(5) {
+            return order.iter().take(2).for_each(|at| self.lose_log_without_budget(*at, id));
+        }
+
         let Some(log) = order.iter().find_map(|at| StoredLog::read(&self.hosts[*at].fs, id)) else { return };
         let indexes: Vec<_> = log.durable().iter().map(|frame| frame.header.index).collect();
         if indexes.is_empty() {

@@ -66,8 +66,11 @@ pub(super) fn require_progress_of_majority(cluster: &mut dyn Healing) {
     let down = world.hosts.iter().position(|host| host.broker.is_none());
     let preferred = world.damage.hosts(PartitionId::CONTROL).next().or(down);
     let broken = preferred.unwrap_or_else(|| world.faults.below(hosts as u64) as usize);
+    let gives_up = world.copies.is_some() && !world.faults.once_in(3);
     // The isolation causes elections, which can free a stuck partition as a restart does. So some runs go without it.
-    if !world.wrong.is_empty() || (world.hosts[broken].broker.is_some() && world.faults.once_in(2)) {
+    if !world.wrong.is_empty()
+        || (!gives_up && world.hosts[broken].broker.is_some() && world.faults.once_in(2))
+    {
         return;
     }
     tracing::info!("host {broken} stays broken");
@@ -82,7 +85,7 @@ pub(super) fn require_progress_of_majority(cluster: &mut dyn Healing) {
 
     let mut waiting = partitions();
     waiting.retain(|id| world.damage.hosts(*id).all(|at| at == broken));
-    if world.copies.is_some() && world.faults.once_in(2) {
+    if gives_up {
         tracing::info!("the operator gives up host {broken}");
         world.crash(broken);
         world.operator.lost_host = Some(broken);
