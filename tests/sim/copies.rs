@@ -164,7 +164,7 @@ impl World {
         self.wrong.append(&mut violations);
     }
 
-    fn check_range_destroyed(&self, id: PartitionId, range: OffsetRange) -> Result<(), String> {
+    pub(crate) fn check_range_destroyed(&self, id: PartitionId, range: OffsetRange) -> Result<(), String> {
         if self.copies.is_none() {
             return Err("the faults left a copy".to_owned());
         }

@@ -1,7 +1,7 @@
 //! Readers in the simulator: what they are told, and what they see.
 
 use caudal_broker::ids::Offset;
-use caudal_broker::log::ReadError;
+use caudal_broker::log::{OffsetRange, ReadError};
 use caudal_broker::node::Published;
 use caudal_harness::history::{Event, Partition};
 
@@ -58,9 +58,9 @@ impl World {
         let reader = &host.broker.as_ref()?.views.get(&partition_id(partition))?.reader;
         let read = match reader.read(Offset(from), Offset(end), 64 * 1024, true) {
             Ok(read) => read,
-            // It is repaired by and by; the last reads need all of it, except what is lost.
-            Err(ReadError::Damaged { last, .. }) if self.rotten.contains_key(&partition_id(partition)) => {
-                return reader.lost_at(last).map(|_| last.0 + 1);
+            // It is repaired by and by; the last reads need all of it, except accepted losses.
+            Err(ReadError::Damaged { first, last }) if self.rotten.contains_key(&partition_id(partition)) => {
+                return reader.accepted_loss(OffsetRange { first, last }).map(|lost| lost.last.0 + 1);
             }
             Err(error) => {
                 if !host.planned {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use caudal_broker::ids::Offset;
-use caudal_broker::log::{ReadError, paths};
+use caudal_broker::log::{OffsetRange, ReadError, paths};
 use caudal_harness::history::{Event, check};
 use caudal_harness::lying_fs::ROOT;
 
@@ -35,7 +35,7 @@ impl Records {
         }
     }
 
-    /// Every replica must be able to serve all its committed records, except lost ones.
+    /// Every replica must be able to serve all its committed records, except those whose loss was accepted.
     fn check_readable(&self, at: usize) -> Result<(), String> {
         let Some(broker) = &self.0.hosts[at].broker else { return Ok(()) };
         for id in (0..PARTITIONS as u32).map(partition_id) {
@@ -49,10 +49,13 @@ impl Records {
                 match view.reader.read(next, published.committed, usize::MAX, true) {
                     Ok(read) if read.next_offset > next => next = read.next_offset,
                     Ok(_) => return Err(format!("a reader of {id} on broker {at} is stuck at {next}")),
-                    Err(ReadError::Damaged { last, .. })
-                        if self.0.copies.is_some() && view.reader.lost_at(last).is_some() =>
-                    {
-                        next = Offset(last.0 + 1);
+                    // A loss that health has not reported is never accepted.
+                    Err(ReadError::Damaged { first, last }) => {
+                        let lost = view.reader.accepted_loss(OffsetRange { first, last });
+                        let lost = lost.ok_or_else(|| {
+                            format!("broker {at} cannot read {id}: {first} to {last} are damaged")
+                        })?;
+                        next = Offset(lost.last.0 + 1);
                     }
                     Err(error) => return Err(format!("broker {at} cannot read {id}: {error}")),
                 }

@@ -9,7 +9,7 @@ use caudal_broker::ids::{Index, Offset, PartitionId};
 use caudal_broker::node::{Call, Input, Reply};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::shard::ShardInput;
-use caudal_broker::state::{self, Recovery, Request};
+use caudal_broker::state::{self, Recovery, Request, accepted_losses};
 use caudal_harness::lying_fs::Crash;
 
 use crate::agreement::catalog;
@@ -21,6 +21,7 @@ use crate::world::{World, record_partitions};
 const RECOVER: &str = "cluster recover";
 const RECOVER_BY_RUNBOOK: &str = "runbook \"Records are corrupt\"";
 const START_BROKERS: &str = "start the brokers that are down";
+const ACCEPT_LOSS: &str = "cluster accept-loss";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.
@@ -80,6 +81,7 @@ impl World {
         for id in record_partitions() {
             self.end_outage(id);
             self.restore_replication(id);
+            self.accept_reported_losses(id);
         }
     }
 
@@ -89,6 +91,9 @@ impl World {
             return Err(format!(
                 "a trim frees nothing on broker {at}, and health does not ask for disk space"
             ));
+        }
+        if self.copies.is_some() && !self.health_report().is_empty() {
+            return Err("health still reports a problem".to_owned());
         }
         match self.operator.narrowed.first() {
             Some(id) => Err(format!("the replication factor of {id} is not restored")),
@@ -225,6 +230,31 @@ impl World {
         self.round_trip(at);
         self.take_replies(at);
         slot.take()
+    }
+
+    /// What `caudal cluster accept-loss` does.
+    fn accept_reported_losses(&mut self, id: PartitionId) {
+        let mut lost = Vec::new();
+        for at in 0..self.hosts.len() {
+            if self.replica_problems(at, id).iter().any(|text| text.contains(ACCEPT_LOSS)) {
+                lost.extend(self.reader_at(at, id).into_iter().flat_map(|reader| reader.losses().current));
+            }
+        }
+        // Within the budget, nothing may be lost.
+        if lost.is_empty() || self.copies.is_none() {
+            return;
+        }
+
+        let Some(catalog) = catalog(&self.hosts) else { return };
+        let Some(topic) = catalog.topic_by_id(id.topic) else { return };
+        for range in &lost {
+            if let Err(why) = self.check_range_destroyed(id, *range) {
+                self.wrong.push(format!("health reports a loss in {id}, but {why}: {range:?}"));
+            }
+        }
+        let change = accepted_losses::change(topic, id.partition, &lost, Offset(0));
+        self.ask_control(Waiting::Other, Request::Annotate(Box::new(change)));
+        self.coverage.counts.add("accepted losses", 1);
     }
 
     /// The last step of a recovery, once all brokers are back.

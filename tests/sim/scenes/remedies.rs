@@ -148,7 +148,8 @@ fn a_quarantined_replica_gets_disk_space_only_if_health_asks_for_it() {
     for (report, is_remedy) in [("the replica is damaged", false), ("the repair needs disk space", true)] {
         world.hosts[0].broker.as_mut().unwrap().damage.insert(id, Some(report.to_owned()));
         (0..10).for_each(|_| world.apply_remedies());
-        assert_eq!(world.check_remedies_are_done().is_ok(), is_remedy);
+        assert_eq!(world.hosts[0].stays_full, !is_remedy);
+        assert!(is_remedy || world.check_remedies_are_done().is_err());
     }
 }
 
