@@ -35,10 +35,6 @@ pub(crate) fn partitions() -> Vec<PartitionId> {
 }
 
 fn hash(entry: &Entry) -> u32 {
-    // Each replica writes its own loss entries, and may divide the lost records differently among them.
-    if entry.kind == Kind::Loss {
-        return 0;
-    }
     let head = format!(
         "{} {} {:?} {} {} {} ",
         entry.index, entry.term, entry.kind, entry.base_offset, entry.count, entry.append_time
@@ -258,8 +254,16 @@ fn differ(hosts: &[Host], partition: PartitionId, replicas: &[(NodeId, ReplicaId
     }
     let first = probes.iter().map(|probe| probe.first).max().unwrap_or_default();
     let last = probes[0].last.next();
-    let log = |host: &Host| -> Vec<u32> { entries(host, partition, first, last).iter().map(hash).collect() };
-    let logs: BTreeSet<Vec<u32>> = found.iter().map(|(host, _)| log(host)).collect();
-    (logs.len() != 1)
+    let logs: Vec<Vec<Entry>> = found.iter().map(|(host, _)| entries(host, partition, first, last)).collect();
+    // Each replica writes its own loss entries, and a start may correct a header that the others have given up.
+    let is_lost =
+        |position: usize| logs.iter().any(|log| log.get(position).is_some_and(|it| it.kind == Kind::Loss));
+    let hashes = |log: &Vec<Entry>| -> Vec<u32> {
+        log.iter()
+            .enumerate()
+            .map(|(position, entry)| if is_lost(position) { 0 } else { hash(entry) })
+            .collect()
+    };
+    (logs.iter().map(hashes).collect::<BTreeSet<_>>().len() != 1)
         .then(|| format!("the replicas of partition {partition} differ between {first} and {last}"))
 }

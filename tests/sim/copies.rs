@@ -12,7 +12,6 @@ use caudal_broker::state::Catalog;
 use caudal_harness::history::Event;
 
 use crate::faults::stored_log::{IntactFrame, intact_batches};
-use crate::hosts::node;
 use crate::world::{World, partition_id, record_partitions};
 
 /// A partition, the first offset of a batch, and its term.
@@ -33,6 +32,8 @@ pub(crate) struct Copies {
     batches: BTreeMap<BatchId, Batch>,
     /// The replicas that were reachable when their partition was recovered.
     recovered: BTreeSet<ReplicaId>,
+    /// The replicas that were on stopped brokers when an operator began a recovery.
+    abandoned: BTreeSet<ReplicaId>,
     /// The newest one that any broker has had.
     catalog: Option<Arc<Catalog>>,
 }
@@ -49,7 +50,11 @@ impl Copies {
         }
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
-        batch.holders.iter().copied().find(|replica| is_placed(*replica) || self.recovered.contains(replica))
+        batch
+            .holders
+            .difference(&self.abandoned)
+            .copied()
+            .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
 
     fn of_partition(&self, id: PartitionId) -> impl Iterator<Item = (&BatchId, &Batch)> {
@@ -72,15 +77,22 @@ impl World {
         }
     }
 
-    /// Notes the copies before a recovery, and returns the replicas on the running brokers.
-    pub(crate) fn reachable_replicas(&mut self, id: PartitionId) -> Vec<ReplicaId> {
+    /// Notes the copies before a recovery, gives up those on stopped brokers, and returns the other replicas.
+    pub(crate) fn begin_recovery(&mut self, id: PartitionId) -> Vec<ReplicaId> {
         self.follow_catalog();
         self.find_copies(&[id]);
 
-        let placement = self.copies.as_ref().and_then(|copies| copies.catalog.as_ref()?.placement_of(id));
-        let runs = |home| (0..self.hosts.len()).any(|at| node(at) == home && self.hosts[at].broker.is_some());
-        let replicas = placement.into_iter().flat_map(|placement| placement.all());
-        replicas.filter(|(home, _)| runs(*home)).map(|(_, replica)| replica).collect()
+        let mut reachable = Vec::new();
+        let Some(copies) = &mut self.copies else { return reachable };
+        let placement = copies.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
+        for (home, replica) in placement.into_iter().flat_map(|placement| placement.all()) {
+            if self.hosts[home.0 as usize - 1].broker.is_some() {
+                reachable.push(replica);
+            } else {
+                copies.abandoned.insert(replica);
+            }
+        }
+        reachable
     }
 
     /// A recovery must keep the records of these replicas, although it deletes them.
@@ -95,15 +107,19 @@ impl World {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
         for host in self.hosts.iter().filter(|host| !host.gone) {
-            for (id, replica, IntactFrame { header, is_enclosed }) in intact_batches(host, ids) {
+            for (id, replica, IntactFrame { header, is_enclosed, is_synced }) in intact_batches(host, ids) {
                 let key = (id, header.base_offset.0, header.term);
                 let batch = copies.batches.entry(key).or_default();
+                batch.end = header.next_offset().0;
+                // A power cut may take it, and guarantee 9 says the same of damage above the durable mark.
+                if !is_synced {
+                    continue;
+                }
                 if found.insert(key) {
                     batch.holders.retain(|holder| copies.recovered.contains(holder));
                     batch.is_enclosed = true;
                 }
                 batch.is_enclosed &= is_enclosed;
-                batch.end = header.next_offset().0;
                 batch.holders.insert(replica);
             }
         }

@@ -192,7 +192,7 @@ impl World {
     /// A dry run, and the recovery if that succeeds.
     fn try_recovery(&mut self, id: PartitionId) {
         let Some(Ok(plan)) = self.call_recover(id, true) else { return };
-        let reachable = self.reachable_replicas(id);
+        let reachable = self.begin_recovery(id);
         if let Some(Err(_)) = self.call_recover(id, false) {
             return;
         }

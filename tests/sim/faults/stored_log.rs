@@ -80,9 +80,11 @@ pub(crate) struct IntactFrame {
     pub(crate) header: FrameHeader,
     /// Whether its file has damaged headers both before and after it.
     pub(crate) is_enclosed: bool,
+    /// Whether it is known to be synced.
+    pub(crate) is_synced: bool,
 }
 
-/// The batches with valid checksums that a host has synced, including those between damaged ones.
+/// The batches with valid checksums on a host, including those between damaged ones.
 pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, IntactFrame)> {
     let root = Path::new(ROOT);
     let records = MetaLog::peek(&*host.fs, root).unwrap_or_default();
@@ -94,8 +96,8 @@ pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(Partition
         let directory = paths::partition_dir(root, id, meta.generation);
         let names = host.fs.list(&directory).unwrap_or_default();
         for name in names.iter().filter(|name| paths::segment_sequence(name).is_some()) {
-            for frame in intact_frames(&readable_bytes(&host.fs, &directory.join(name))) {
-                if frame.header.count > 0 && (meta.first_index..=synced.0).contains(&frame.header.index.0) {
+            for frame in intact_frames(&readable_bytes(&host.fs, &directory.join(name)), synced) {
+                if frame.header.count > 0 && frame.header.index.0 >= meta.first_index {
                     batches.push((id, ReplicaId(meta.replica_id), frame));
                 }
             }
@@ -116,7 +118,7 @@ fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
     bytes
 }
 
-fn intact_frames(bytes: &[u8]) -> Vec<IntactFrame> {
+fn intact_frames(bytes: &[u8], synced: Index) -> Vec<IntactFrame> {
     // Each frame with the number of gaps before it.
     let mut frames = Vec::new();
     let mut gaps = 0;
@@ -140,5 +142,11 @@ fn intact_frames(bytes: &[u8]) -> Vec<IntactFrame> {
         position = end;
     }
     let frames = frames.into_iter();
-    frames.map(|(header, before)| IntactFrame { header, is_enclosed: before > 0 && before < gaps }).collect()
+    frames
+        .map(|(header, before)| IntactFrame {
+            header,
+            is_enclosed: before > 0 && before < gaps,
+            is_synced: header.index <= synced,
+        })
+        .collect()
 }
