@@ -3,18 +3,23 @@
 //! A problem that names no remedy is left alone, so a partition that does not heal by itself then fails the run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::IoSlice;
+use std::path::Path;
 use std::rc::Rc;
 
 use caudal_broker::ids::{Index, Offset, PartitionId};
+use caudal_broker::log::{Fs, OpenMode, paths};
 use caudal_broker::node::{Call, Input, Reply};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{self, Recovery, Request, accepted_losses};
-use caudal_harness::lying_fs::Crash;
+use caudal_harness::lying_fs::{Crash, ROOT};
 
 use crate::agreement::catalog;
+use crate::faults::stored_log::readable_bytes;
 use crate::hosts::node;
 use crate::replies::{Slot, Waiting};
+use crate::rot::segments;
 use crate::world::{World, record_partitions};
 
 /// The words by which a report names a remedy.
@@ -22,6 +27,7 @@ const RECOVER: &str = "cluster recover";
 const RECOVER_BY_RUNBOOK: &str = "runbook \"Records are corrupt\"";
 const START_BROKERS: &str = "start the brokers that are down";
 const ACCEPT_LOSS: &str = "cluster accept-loss";
+const COPY_SEGMENT: &str = "a copy of its readable blocks";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.
@@ -79,6 +85,7 @@ impl World {
     pub(crate) fn apply_remedies(&mut self) {
         self.free_disk_space();
         for id in record_partitions() {
+            self.copy_unreadable_segments(id);
             self.end_outage(id);
             self.restore_replication(id);
             self.accept_reported_losses(id);
@@ -143,6 +150,32 @@ impl World {
         tracing::info!("the operator trims {partition} before {before}");
         self.coverage.counts.add("advised trims", 1);
         self.call_leader(partition, Call::Trim { partition, before, validate_only: false });
+    }
+
+    /// What `dd conv=noerror,sync` does: the unreadable blocks become zeros.
+    fn copy_unreadable_segments(&mut self, id: PartitionId) {
+        for at in 0..self.hosts.len() {
+            if !self.replica_problems(at, id).iter().any(|text| text.contains(COPY_SEGMENT)) {
+                continue;
+            }
+            tracing::info!("the operator copies the segments of {id} on host {at}");
+            self.crash_as(at, Crash::ProcessDies);
+
+            let fs = &self.hosts[at].fs;
+            for path in segments(&**fs, &paths::partition_home(Path::new(ROOT), id)).expect("a log") {
+                let bytes = readable_bytes(fs, &path);
+                fs.make_readable(&path).expect("the segment exists");
+                let file = fs.open(&path, OpenMode::ReadWrite).expect("the segment exists");
+                file.write_at(&[IoSlice::new(&bytes)], 0)
+                    .and_then(|()| file.sync())
+                    .expect("a disk that works");
+            }
+
+            self.start(at);
+            self.announce_lost_host();
+            self.operator.outages.remove(&id);
+            self.coverage.counts.add("copied segments", 1);
+        }
     }
 
     fn ready_leader(&self, id: PartitionId) -> Option<usize> {

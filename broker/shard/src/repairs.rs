@@ -57,6 +57,8 @@ pub(super) struct Repairs {
     irreparable: BTreeSet<PartitionId>,
     /// Logs whose last repair has failed on this disk.
     failures: BTreeMap<PartitionId, failures::Failure>,
+    /// Logs in which no loss entries may be written, because a later start might still find the damaged entries.
+    unread: BTreeSet<PartitionId>,
     /// Logs that a recovery will keep.
     orders: BTreeMap<PartitionId, final_repair::Order>,
     /// Logs whose replicas report that a recovery must wait for them, or that it need not because they have failed.
@@ -98,6 +100,7 @@ impl Repairs {
             self.cancelled.insert(*partition);
         }
         self.irreparable.remove(partition);
+        self.unread.remove(partition);
     }
 
     /// Called when a log is deleted or replaced, or cannot be opened.
@@ -287,8 +290,10 @@ impl Shard {
                 tracing::error!(partition = %place, segment, "cannot rebuild a segment whose damaged records no other replica has: part of it is unreadable, \
                      or a file with another name has its header; fix the disk or move that file away, then \
                      restart the broker");
+                self.repairs.unread.insert(partition);
                 if open.meta.can_be_quarantined(partition) {
                     open.log.put_off(&stretch, self.ticks + REPAIR_AGAIN_TICKS);
+                    self.fail_final_repair(partition, "part of a segment cannot be read");
                     self.tell_unavailable(partition, &stretch);
                 } else {
                     self.give_up(now, partition, &stretch);

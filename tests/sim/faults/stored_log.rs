@@ -107,7 +107,7 @@ pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(Partition
 }
 
 /// The content of a file, with zeros in place of unreadable blocks.
-fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
+pub(crate) fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
     let Ok(file) = fs.open(path, OpenMode::Read) else { return Vec::new() };
     let mut bytes = vec![0; file.len().unwrap_or_default() as usize];
     if file.read_at(&mut bytes, 0).is_err() {

@@ -10,6 +10,7 @@ use caudal_harness::lying_fs::ROOT;
 use super::*;
 use crate::copies::Copies;
 use crate::faults::stored_log::StoredLog;
+use crate::rot::FRAMES_AT;
 
 /// Brokers whose copies are tracked, with three committed records in partition 0.
 fn with_records(brokers: usize) -> (World, PartitionId) {
@@ -162,4 +163,34 @@ fn a_recovery_without_any_log_does_not_reuse_a_term() {
     world.start(0);
     assert!(operate(&mut world, id, 30));
     assert!(world.probe(0, id).expect("a replica").term > term);
+}
+
+#[test]
+fn health_names_a_remedy_if_the_last_copy_of_a_record_is_unreadable() {
+    let (mut world, id) = with_records(3);
+    // The block of the damaged entry must not be that of the log's end.
+    let mut writer = Writer::new(99, 0, false, Acks::All);
+    for record in [100, 101] {
+        let batch = writer.make(vec![record], world.now.wall_ms, 5000).batch;
+        world.answer_to(id, &batch).expect("a receipt");
+    }
+    world.pulses(30);
+    world.check_replicas();
+
+    world.destroying(&[id], |world| {
+        for at in 0..3 {
+            assert!(world.write_back(at));
+            world.crash_as(at, Crash::ProcessDies);
+            let fs = &world.hosts[at].fs;
+            let path = &StoredLog::read(fs, id).expect("a log").frames[0].path;
+            fs.make_unreadable(path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
+            world.note_damage(at, &[id]);
+        }
+    });
+    (0..3).for_each(|at| world.start(at));
+    world.pulses(50);
+    assert_eq!(world.leader(id), None);
+    assert!(operate(&mut world, id, 30), "{:?}", world.health_report());
+    assert!(!world.operator.has_recovered(id));
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
 }

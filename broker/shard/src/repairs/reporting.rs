@@ -9,6 +9,9 @@ use crate::{OpenLog, Shard, ShardEffect};
 /// How many ranges of offsets a message lists.
 const RANGES_TOLD: usize = 3;
 
+const UNREAD_SEGMENT: &str = "part of a segment is unreadable, or another file has its header; stop this broker, and fix the disk, \
+     replace the segment with a copy of its readable blocks, or move the other file away";
+
 impl Repairs {
     /// Makes the next report of a log count as a change.
     pub(crate) fn report_again(&mut self, partition: PartitionId) {
@@ -32,6 +35,7 @@ impl Shard {
             self.repairs.reported.insert(partition, text.clone());
         } else {
             self.repairs.reported.remove(&partition);
+            self.repairs.unread.remove(&partition);
         }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
@@ -61,6 +65,8 @@ impl Shard {
             )
         } else if let Some(failure) = self.repairs.failures.get(&partition) {
             format!("{damaged} on this disk are damaged, and {}", failure.describe())
+        } else if self.repairs.unread.contains(&partition) {
+            format!("{damaged} on this disk are damaged, and no other replica has a copy: {UNREAD_SEGMENT}")
         } else if log.is_quarantined() && log.unavailable().is_empty() {
             format!(
                 "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
