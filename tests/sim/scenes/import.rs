@@ -205,3 +205,25 @@ fn records_that_a_recovery_gives_up_are_imported_again() {
     assert_eq!(world.import(records(21, &[30, 40], 10)), Ok((0, 41)));
     assert_eq!(world.imported(), [10, 20, 30, 40]);
 }
+
+#[test]
+fn a_missing_segment_is_repaired_if_the_next_one_begins_after_a_gap() {
+    let mut world = World::importing(3, &[("segment.bytes", "1048576"), ("max.message.bytes", "65536")]);
+    // These fill the first segment.
+    for offset in (30..250).step_by(10) {
+        assert!(world.import(records(offset - 9, &[offset], 60_000)).is_ok());
+    }
+    let at = (world.leader(copy()).expect("a leader") + 1) % 3;
+    let before = world.probe(at, copy()).expect("a replica");
+    assert!(world.write_back(at));
+    world.crash_as(at, Crash::ProcessDies);
+    let fs = &*world.hosts[at].fs;
+    let segments = crate::rot::segments(fs, &paths::partition_home(Path::new(ROOT), copy())).expect("a log");
+    fs.remove_file(&segments[0]).expect("a segment");
+
+    world.start(at);
+    world.pulses(60);
+    let after = world.probe(at, copy()).expect("the replica is back in Raft");
+    assert_eq!((after.replica, after.last), (before.replica, before.last), "it is repaired, not replaced");
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}

@@ -294,8 +294,9 @@ impl Rebuild {
 
     /// Whether the new file holds what the log held. The last chain value depends on every frame.
     fn has_old_content(&self) -> bool {
-        let known = |tip: &Tip| (tip.index, tip.next_offset, tip.chain);
-        known(&self.contents.tip) == known(&self.stretch.goal)
+        let (tip, goal) = (self.contents.tip, self.stretch.goal);
+        // If the last frame was missing, the goal has the offset of the frame after it, which may follow a gap.
+        (tip.index, tip.chain) == (goal.index, goal.chain) && tip.next_offset <= goal.next_offset
     }
 
     fn path(&self) -> PathBuf {
