@@ -13,6 +13,7 @@ use caudal_harness::lying_fs::{Crash, LyingFs};
 use crate::broker::{Broker, NoStart, Profile, SHARDS};
 use crate::disk_work::Part;
 use crate::network::Letter;
+use crate::remedies::COPY_SEGMENT;
 use crate::world::World;
 
 /// A machine: a disk, and a broker on it or not.
@@ -192,6 +193,10 @@ impl World {
         for (partition, why) in closed.into_iter().filter(|_| !self.hosts[at].planned) {
             // It says so until another replica is there.
             if self.may_be_closed(at, partition) {
+                continue;
+            }
+            // Guarantee 9: a sole replica waits for an unreadable end, even one that a recovery has just created.
+            if why.contains(COPY_SEGMENT) && self.damage.newest_damaged(partition, at).is_some() {
                 continue;
             }
             self.wrong.push(format!("broker {at} closes partition {partition}: {why}"));

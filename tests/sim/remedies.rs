@@ -27,7 +27,7 @@ const RECOVER: &str = "cluster recover";
 const RECOVER_BY_RUNBOOK: &str = "runbook \"Records are corrupt\"";
 const START_BROKERS: &str = "start the brokers that are down";
 const ACCEPT_LOSS: &str = "cluster accept-loss";
-const COPY_SEGMENT: &str = "a copy of its readable blocks";
+pub(crate) const COPY_SEGMENT: &str = "a copy of its readable blocks";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.

@@ -306,6 +306,8 @@ pub struct ReplicaStart {
     pub snapshot_index: Index,
     /// Acknowledged entries are missing at the end: the replica is read-only, and must not vote.
     pub lost_end: bool,
+    /// That is only because the disk cannot read what follows the last entry.
+    pub unread_end: bool,
     /// How many are missing, at least.
     pub missing_entries: u64,
     /// The log is damaged, and the other fields may be wrong: the replica must not take part in Raft.

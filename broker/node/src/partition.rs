@@ -239,7 +239,14 @@ impl Partition {
                 return Err(crate::CONTROL_LOST_END.to_owned());
             }
             let verb = if replica_start.missing_entries > 0 { "are" } else { "may be" };
-            let advice = self.advice_after_loss();
+            // A recovery would not help: its successor waits for the disk too.
+            let waits_for_disk = replica_start.unread_end && self.placement.nodes.len() == 1;
+            let advice = if waits_for_disk {
+                "; the disk cannot read what follows them: stop this broker, and fix and remount the disk, or replace the last \
+                 segment with a copy of its readable blocks"
+            } else {
+                self.advice_after_loss()
+            };
             return Err(format!(
                 "acknowledged records at the end of its log {verb} missing from the disk; the remaining records can be \
                  read{advice}"

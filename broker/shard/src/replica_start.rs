@@ -46,6 +46,7 @@ pub(super) fn replica_start(
         voters_index: Index(meta.applied),
         snapshot_index: Index(meta.snapshot_index),
         lost_end: recovered.lost_end,
+        unread_end: recovered.unread_end,
         missing_entries: match meta.durable_index {
             MARK_UNKNOWN => 0,
             durable => durable.saturating_sub(recovered.last_index.0),

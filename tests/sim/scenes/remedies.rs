@@ -194,3 +194,20 @@ fn health_names_a_remedy_if_the_last_copy_of_a_record_is_unreadable() {
     assert!(!world.operator.has_recovered(id));
     assert_eq!(check_final_reads(&mut world), [""; 0]);
 }
+
+#[test]
+fn health_names_a_remedy_if_the_end_of_a_sole_replica_is_unreadable() {
+    let (mut world, id) = with_records(1);
+    world.destroying(&[id], |world| {
+        assert!(world.write_back(0));
+        world.crash_as(0, Crash::PowerDies);
+        let fs = &world.hosts[0].fs;
+        let path = &StoredLog::read(fs, id).expect("a log").frames[0].path;
+        fs.make_unreadable(path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
+        world.note_damage(0, &[id]);
+    });
+    world.start(0);
+    assert!(operate(&mut world, id, 40), "{:?}", world.health_report());
+    assert!(world.is_acknowledged(id));
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
