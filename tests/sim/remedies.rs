@@ -33,6 +33,9 @@ const DISK_SPACE: &str = "disk space";
 /// How long a trim has to free disk space.
 const TRIM_SECONDS: u64 = 3;
 
+/// Longer than the pauses between the attempts of a repair.
+const REPAIR_SECONDS: u64 = 30;
+
 #[derive(Default)]
 pub(crate) struct Operator {
     /// A broker that the operator has given up. The runbook then applies, whether or not a report names it.
@@ -210,9 +213,16 @@ impl World {
         }
     }
 
-    /// Guarantee 9: damage on one of several replicas needs no operator.
+    /// Guarantee 9: within the budget, only a replica that has lost synced data, together with a second damaged one, needs this.
     fn may_need_recovery(&self, id: PartitionId) -> bool {
-        self.damage.hosts(id).count() >= if self.copies.is_some() { 1 } else { 2 }
+        let damaged = self.damage.hosts(id).count();
+        if self.copies.is_some() {
+            return damaged > 0;
+        }
+        let mut brokers = self.hosts.iter().flat_map(|host| &host.broker);
+        damaged > 1
+            && self.operator.outages[&id] >= REPAIR_SECONDS
+            && brokers.any(|it| it.closures.contains_key(&id))
     }
 
     pub(crate) fn announce_lost_host(&mut self) {
