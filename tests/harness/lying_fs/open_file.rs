@@ -120,7 +120,7 @@ impl File for OpenFile {
             if direct && content.is_refused(position, end) {
                 return Err(io::Error::from_raw_os_error(EIO));
             }
-            if direct {
+            if direct && position < end {
                 content.drop_cache(position, end);
             }
             let bytes = content.read_past_cache(position, length, direct);
