@@ -31,8 +31,8 @@ impl Pending {
         names
             .filter(|name| changes.iter().any(|(at, _)| bytes(name).starts_with(bytes(at))))
             .flat_map(|name| name.ancestors().skip(1))
-            .filter(|folder| self.changes.iter().all(|(at, _)| at != folder))
-            .any(|folder| changes.iter().any(|(at, _)| at == folder))
+            .filter(|folder| self.changes.iter().all(|(at, _)| bytes(at) != bytes(folder)))
+            .any(|folder| changes.iter().any(|(at, _)| bytes(at) == bytes(folder)))
     }
 
     /// Whether one of the changes is about a name of its own.
