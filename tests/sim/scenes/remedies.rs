@@ -182,8 +182,8 @@ fn health_names_a_remedy_if_the_last_copy_of_a_record_is_unreadable() {
             assert!(world.write_back(at));
             world.crash_as(at, Crash::ProcessDies);
             let fs = &world.hosts[at].fs;
-            let path = &StoredLog::read(fs, id).expect("a log").frames[0].path;
-            fs.make_unreadable(path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
+            let path = StoredLog::read(fs, id).expect("a log").durable()[0].path.clone();
+            fs.make_unreadable(&path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
             world.note_damage(at, &[id]);
         }
     });
@@ -202,8 +202,8 @@ fn health_names_a_remedy_if_the_end_of_a_sole_replica_is_unreadable() {
         assert!(world.write_back(0));
         world.crash_as(0, Crash::PowerDies);
         let fs = &world.hosts[0].fs;
-        let path = &StoredLog::read(fs, id).expect("a log").frames[0].path;
-        fs.make_unreadable(path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
+        let path = StoredLog::read(fs, id).expect("a log").durable()[0].path.clone();
+        fs.make_unreadable(&path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
         world.note_damage(0, &[id]);
     });
     world.start(0);
