@@ -73,7 +73,7 @@ run_and_record() {
     fi
     : >"$scratch/rounds"
     run_part "$name"
-    if ! kill_left_behind; then sed -i '$s/ ok$/ FAILED (it left processes behind)/' "$scratch/times"; fi
+    if ! kill_left_behind; then sed -Ei '$s/ (ok|unfinished)$/ FAILED (it left processes behind)/' "$scratch/times"; fi
     read -r seconds _ _ _ _ result < <(tail -n1 "$scratch/times")
     [ "$result" = ok ] || return 0
     variables=$(overrides | xargs)
@@ -94,6 +94,8 @@ run_long() {
     if [ "${1:-}" = --stale ]; then
         [[ $# -eq 2 && $2 =~ ^[1-9][0-9]*$ ]] || die "--stale takes a positive number of minutes, and no parts"
         deadline=$(($2 * 60))
+        # Such a part stays at the front, and the next run continues it.
+        allow_unfinished=1
         selected=()
         while read -r name seconds; do
             selected+=("$name")

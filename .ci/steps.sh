@@ -22,6 +22,7 @@ usage="[--list | PART…]"
 names=()
 declare -A descriptions
 background_jobs=()
+allow_unfinished=
 
 die() {
     echo "ci: $*" >&2
@@ -52,7 +53,8 @@ select_parts() {
 }
 
 # run_part NAME: runs a part in a subshell and records its elapsed time, its CPU time and its result. It fails if it skips
-# anything, except advisories, or if its filters for `cargo test` match no test.
+# anything, except advisories, or if its filters for `cargo test` match no test. A part that prints `!!! UNFINISHED` has
+# run out of time without finding a fault, and fails unless `allow_unfinished` is set.
 # Do not call it in a condition, where bash ignores `set -e`; `passed` tells the result.
 run_part() {
     local name=$1 began=$SECONDS log=$scratch/$1.output result=ok cpu
@@ -73,6 +75,9 @@ run_part() {
     fi
     if [ "$result" = ok ] && grep -q '^test result: ok' "$log" && ! grep -q '^test result: ok. [1-9]' "$log"; then
         result="FAILED (it ran no test)"
+    fi
+    if [ "$result" = ok ] && grep -q '^!!! UNFINISHED' "$log"; then
+        if [ -n "$allow_unfinished" ]; then result=unfinished; else result="FAILED (it is unfinished)"; fi
     fi
     cpu=$(awk -F '[ms ]+' '{ sum += 60 * ($1 + $3) + $2 + $4 } END { printf "%.0f", sum }' "$scratch/$name.cpu")
     echo "--- $name: $result, $((SECONDS - began)) s, $cpu s of CPU time"

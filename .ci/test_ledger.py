@@ -10,6 +10,7 @@ from pathlib import Path
 
 CI = Path(__file__).resolve().parent
 NEVER = ["never", "-", "-", "-"]
+UNFINISHED = "echo '!!! UNFINISHED: x'"
 
 
 class LedgerTest(unittest.TestCase):
@@ -103,6 +104,22 @@ class LedgerTest(unittest.TestCase):
     def test_stale_starts_no_part_after_the_deadline(self) -> None:
         self.declare(setup="trap 'SECONDS=600' USR1", a="kill -USR1 $$", b=":")
         self.assertEqual(self.stale(10), ["a"])
+
+    def test_an_unfinished_part_is_not_recorded_and_fails_only_without_stale(self) -> None:
+        self.declare(a=UNFINISHED, b=":")
+        self.assertIn("--- a: unfinished", self.execute(".ci/long --stale 10"))
+        self.assertEqual(self.ledger()["a"], NEVER)
+        self.assertNotEqual(self.ledger()["b"], NEVER)
+
+        for command in (".ci/long", ".ci/long a"):
+            self.assertIn("FAILED in: a\n", self.execute(command, code=1))
+        self.assertEqual(self.ledger()["a"], NEVER)
+
+    def test_stale_fails_if_an_unfinished_part_also_has_a_fault(self) -> None:
+        for fault in ("false", "echo '!!! SKIPPED: x'", "setsid -f sleep 60 &>/dev/null"):
+            with self.subTest(fault):
+                self.declare(a=f"{UNFINISHED}; {fault}")
+                self.assertIn("FAILED in: a\n", self.execute(".ci/long --stale 10", code=1))
 
     def test_stale_rejects_invalid_arguments(self) -> None:
         self.declare(a=":")
