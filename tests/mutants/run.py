@@ -34,7 +34,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUGS = "tests/mutants/bugs.json"
 COPY = ROOT / "target" / "mutants" / "tree"
 RESULTS = COPY.with_name("results.json")
-LAKE = ["--manifest-path", "lake/Cargo.toml", "--workspace"]
 # How many bugs have their tests checked together, which saves compiling the unchanged code between them.
 TOGETHER = 15
 
@@ -42,10 +41,6 @@ TOGETHER = 15
 def target_and_name(bug):
     """What cargo builds for the test that finds a bug, and its name."""
     path, name = bug["test"].split("::")
-    if path.startswith("lake/tests/"):
-        return LAKE, [bug["test"].removeprefix("lake/tests/")]
-    if path.startswith("lake/"):
-        return [*LAKE, "--lib", "--bins"], [name]
     if "/src/" in path:
         return ["--workspace", "--lib"], [name]
     if path.startswith("tests/sim/"):
@@ -57,10 +52,8 @@ def target_and_name(bug):
 
 def cargo(target, name, *words, is_long=False, switch=""):
     command = ["cargo", "test", "-q", *words, *target, "--", *name]
-    if target == LAKE:
-        command = ["cargo", "build", "-q", *LAKE] if "--no-run" in words else ["lake/tests/run.sh", *name]
     # These variables would select binaries without the bug, or put binaries with it into the user's target directory.
-    inherited = {name: value for name, value in os.environ.items() if name not in ("CAUDAL_LAKE_BIN", "CAUDAL_LONG", "CARGO_TARGET_DIR")}
+    inherited = {name: value for name, value in os.environ.items() if name not in ("CAUDAL_BIN", "CAUDAL_LONG", "CARGO_TARGET_DIR")}
     environment = inherited | {"CARGO_INCREMENTAL": "1", switches.VARIABLE: switch} | ({"CAUDAL_LONG": "1"} if is_long else {})
     return subprocess.run(command, cwd=COPY, env=environment, capture_output=True, text=True)
 
@@ -83,11 +76,11 @@ def first_failure(done):
     """How the first test failed, or None if all passed. A run that fails for another reason proves nothing, and ends the script."""
     if not done.returncode:
         return None
-    failed = re.search(r"^(?:---- (\S+) stdout ----$|FAILED (\S+))", done.stdout, re.MULTILINE)
+    failed = re.search(r"^---- (\S+) stdout ----$", done.stdout, re.MULTILINE)
     if not failed:
         sys.exit(f"{' '.join(done.args)}: exit code {done.returncode}, but no test failed\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
     reason = re.search(r"^seed .*|(?<=:\n).+", done.stdout[failed.end() :], re.MULTILINE)
-    return f"{failed[1] or failed[2]}: {reason[0][:200] if reason else ''}"
+    return f"{failed[1]}: {reason[0][:200] if reason else ''}"
 
 
 def switch_of(bug):
@@ -106,7 +99,7 @@ def files_with_switches(bugs):
 
 
 def type_check(bugs):
-    """Checks all bugs outside lake/ at once, in a copy of its own, and returns cargo's exit code."""
+    """Checks all bugs at once, in a copy of its own, and returns cargo's exit code."""
     altered, copy = files_with_switches(bugs), COPY.with_name("check")
     for bug in itertools.filterfalse(has_switch, bugs):
         altered[bug["file"]] = switches.planted(altered.get(bug["file"]) or (ROOT / bug["file"]).read_text(), bug)
@@ -238,19 +231,15 @@ def is_in_changed_code(bug: dict[str, str], commit: str) -> bool:
 def parse():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("words", nargs="*", help="only the bugs whose name contains these")
-    parser.add_argument("--added", nargs=2, metavar=("OLD", "NEW"), help="only the bugs that the commit NEW has and OLD lacks")
     parser.add_argument("--changed", metavar="COMMIT", help="only the bugs that are new since this commit, or whose function has changed")
     parser.add_argument("--minutes", type=float, default=math.inf, help="plant no further bug after this time")
     parser.add_argument("--again", action="store_true", help="discard the saved results of the selected bugs")
-    parser.add_argument("--check", action="store_true", help="run no test; only check that the bugs outside lake/ still compile")
+    parser.add_argument("--check", action="store_true", help="run no test; only check that the bugs still compile")
     return parser.parse_args()
 
 
 def select(options):
     bugs = [bug for bug in json.loads((ROOT / BUGS).read_text()) if " ".join(options.words) in bug["bug"]]
-    if options.added:
-        added = names_at(options.added[1]) - names_at(options.added[0])
-        bugs = [bug for bug in bugs if bug["bug"] in added]
     if options.changed:
         known = names_at(options.changed)
         bugs = [bug for bug in bugs if bug["bug"] not in known or is_in_changed_code(bug, options.changed)]
