@@ -255,14 +255,14 @@ fn covers(merged: &[OffsetRange], range: &OffsetRange) -> bool {
     merged.iter().any(|other| other.first <= range.first && range.last <= other.last)
 }
 
-fn from_wire(ranges: &[v1::OffsetRange]) -> Vec<OffsetRange> {
+pub(super) fn from_wire(ranges: &[v1::OffsetRange]) -> Vec<OffsetRange> {
     ranges
         .iter()
         .map(|it| OffsetRange { first: Offset(it.first_offset), last: Offset(it.last_offset) })
         .collect()
 }
 
-fn to_wire(ranges: &[OffsetRange]) -> Vec<v1::OffsetRange> {
+pub(super) fn to_wire(ranges: &[OffsetRange]) -> Vec<v1::OffsetRange> {
     let merged = OffsetRange::merge(ranges);
     merged.iter().map(|it| v1::OffsetRange { first_offset: it.first.0, last_offset: it.last.0 }).collect()
 }

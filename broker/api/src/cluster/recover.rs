@@ -3,10 +3,11 @@
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::Epoch;
+use caudal_broker_log::{Epoch, OffsetRange};
 use caudal_broker_state::{Condition, Recovery, RemoteConflict, Reply, Survivor};
 use caudal_proto::{methods, v1};
 
+use super::losses::{from_wire, to_wire};
 use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply};
 use crate::topics::locate;
@@ -72,40 +73,50 @@ async fn damaged(
     if recovery.replica.is_none() || recovery.lost_from <= recovery.log_start {
         return Some(v1::DamagedOffsets::default());
     }
-    let found = describe_on(context, recovery.node, &topic, partition).await?;
-    let (from, to) = (recovery.log_start.0, recovery.lost_from.0);
-    let mut ranges = found.damaged;
-    ranges.retain(|range| range.last_offset >= from && range.first_offset < to);
+    let mut ranges = unreadable_on(context, recovery.node, &topic, partition).await?;
+    ranges.retain(|range| range.last >= recovery.log_start && range.first < recovery.lost_from);
 
     for source in recovery.replicas.iter().filter(|survivor| recovery.sources.contains(&survivor.replica)) {
-        let Some(described) = describe_on(context, source.node, &topic, partition).await else { continue };
-        let end = source.next_offset.unwrap_or_default().0;
-        let mut lacking = described.damaged;
-        lacking.push(v1::OffsetRange { first_offset: end, last_offset: i64::MAX });
+        let Some(mut lacking) = unreadable_on(context, source.node, &topic, partition).await else {
+            continue;
+        };
+        lacking.push(OffsetRange { first: source.next_offset.unwrap_or_default(), last: Offset(i64::MAX) });
         ranges = intersection(&ranges, &lacking);
     }
-    Some(v1::DamagedOffsets { ranges })
+    Some(v1::DamagedOffsets { ranges: to_wire(&ranges) })
 }
 
-/// The offsets that are in both lists. Each is in ascending order.
-fn intersection(left: &[v1::OffsetRange], right: &[v1::OffsetRange]) -> Vec<v1::OffsetRange> {
-    let mut both: Vec<v1::OffsetRange> = Vec::new();
+/// The offsets that are damaged in a broker's replica, or that a repair has already given up there.
+async fn unreadable_on(
+    context: &RequestContext,
+    node: NodeId,
+    topic: &str,
+    partition: i32,
+) -> Option<Vec<OffsetRange>> {
+    let mut ranges = describe_on(context, node, topic, partition).await?.damaged;
+    let request = v1::DescribeLossesRequest { topic: topic.to_owned(), partition, own: true };
+    let losses = if Some(node) == context.views.node() {
+        context.as_broker().describe_losses(request).await
+    } else {
+        context.as_broker().query(node, methods::DESCRIBE_LOSSES, request).await
+    };
+    // Release 0.7.0 does not have this method, and gives up nothing for a recovery.
+    ranges.extend(losses.map(|losses| losses.lost).unwrap_or_default());
+    Some(OffsetRange::merge(&from_wire(&ranges)))
+}
+
+/// The offsets that are in both lists.
+fn intersection(left: &[OffsetRange], right: &[OffsetRange]) -> Vec<OffsetRange> {
+    let mut both = Vec::new();
     for one in left {
         for other in right {
-            let first_offset = one.first_offset.max(other.first_offset);
-            let last_offset = one.last_offset.min(other.last_offset);
-            if first_offset > last_offset {
-                continue;
-            }
-            match both.last_mut() {
-                Some(previous) if first_offset <= previous.last_offset + 1 => {
-                    previous.last_offset = previous.last_offset.max(last_offset);
-                }
-                _ => both.push(v1::OffsetRange { first_offset, last_offset }),
+            let range = OffsetRange { first: one.first.max(other.first), last: one.last.min(other.last) };
+            if range.first <= range.last {
+                both.push(range);
             }
         }
     }
-    both
+    OffsetRange::merge(&both)
 }
 
 /// Asks the partition's leader whether later objects stop its uploads.
