@@ -49,6 +49,23 @@ fn delete_segments(cluster: &Cluster, at: usize, numbers: &[usize]) -> BTreeSet<
     offsets
 }
 
+/// The offsets must be consecutive.
+fn as_json(offsets: &BTreeSet<i64>) -> serde_json::Value {
+    serde_json::json!([{"first_offset": offsets.first(), "last_offset": offsets.last()}])
+}
+
+/// Waits until health reports a loss, and accepts it.
+fn accept_loss(cluster: &Cluster, lost: &BTreeSet<i64>) {
+    let command = format!("cluster accept-loss {TOPIC}:0");
+    wait::until("health names the command", || {
+        wait::contains(cluster.run("cluster health").stdout, &command)
+    });
+    wait::until("the loss is accepted", || {
+        let accepted = wait::that(cluster.run(format!("{command} --yes --json")), |output| output.code == 0)?;
+        wait::equal(accepted.json()["lost"].take(), as_json(lost))
+    });
+}
+
 /// Checks that a consumer gets every record but the lost ones. Exit code 4 says that it has skipped some.
 fn assert_readable(cluster: &Cluster, records: u32, lost: &BTreeSet<i64>) {
     let output = cluster.run(["consume", TOPIC, "-e"]);
@@ -67,6 +84,8 @@ fn the_rest_is_served_after_the_oldest_segment_is_deleted_on_every_broker() {
     let lost = &(&deleted[0] & &deleted[1]) & &deleted[2];
 
     cluster.restart(&[0, 1, 2]);
+    accept_loss(&cluster, &lost);
+    cluster.wait_until_healthy();
     assert_readable(&cluster, 12, &lost);
     cluster.input("new\n").ok(["produce", TOPIC]);
 }
@@ -94,13 +113,14 @@ fn a_recovery_keeps_what_either_running_broker_has() {
         wait::contains(cluster.run("cluster health").stdout, "Records are corrupt")
     });
 
-    assert_eq!(cluster.run("cluster scrub").code, 4, "a broker is down");
+    assert_eq!(cluster.run("cluster scrub").code, 1);
     let recover = format!("cluster recover {TOPIC}:0 --accept-loss");
     let plan = cluster.json(format!("{recover} --dry-run"));
-    let range = serde_json::json!([{"first_offset": lost.first(), "last_offset": lost.last()}]);
+    let range = as_json(&lost);
     assert_eq!(plan["damaged"], range);
 
     assert_eq!(cluster.json(format!("{recover} --yes"))["damaged"], range);
+    accept_loss(&cluster, &lost);
     assert_readable(&cluster, 22, &lost);
     cluster.input("new\n").ok(["produce", TOPIC]);
 }
