@@ -113,7 +113,7 @@ impl Reader {
         let block = pages.get(0, SEGMENT_HEADER_BYTES as usize)?;
         let is_named = SegmentHeader::parse(block).is_ok_and(|header| header.sequence == part.sequence);
         let mut contents = Contents::empty(part.base, ProducerFold::default());
-        match scan(&mut pages, &mut contents, Index(u64::MAX), None) {
+        match scan(&mut pages, &mut contents, part.last_index, None) {
             // The unreadable part begins after the last frame that can be read.
             Ok(_) | Err(ScanError::Unknown { .. }) => {}
             Err(ScanError::Io(error)) => return Err(error),

@@ -15,6 +15,7 @@ use crate::rot::FRAMES_AT;
 /// Brokers whose copies are tracked, with three committed records in partition 0.
 fn with_records(brokers: usize) -> (World, PartitionId) {
     let mut world = World::new(7, brokers);
+    world.settings.push(("segment.ms", "60000"));
     world.copies = Some(Copies::default());
     world.agreement.allows_losses = true;
     world.found();
@@ -28,6 +29,30 @@ fn with_records(brokers: usize) -> (World, PartitionId) {
     world.pulses(30);
     world.check_replicas();
     (world, id)
+}
+
+/// A lone broker with 23 records in the first segment of partition 0, and 4 in the second.
+fn with_two_segments() -> (World, PartitionId, StoredLog) {
+    let (mut world, id) = with_records(1);
+    (0..20).for_each(|_| assert!(world.is_acknowledged(id)));
+    world.pulses(700);
+    (0..4).for_each(|_| assert!(world.is_acknowledged(id)));
+    world.pulses(30);
+    world.check_replicas();
+    assert!(world.write_back(0));
+    world.note_damage(0, &[id]);
+    let log = StoredLog::read(&world.hosts[0].fs, id).expect("a log");
+    (world, id, log)
+}
+
+/// Scrubs and applies remedies for so many seconds.
+fn maintain(world: &mut World, seconds: usize) {
+    for _ in 0..seconds {
+        world.scrub_damaged_logs(0);
+        world.apply_remedies();
+        world.pulses(10);
+        world.check_replicas();
+    }
 }
 
 fn delete_log(world: &mut World, at: usize, id: PartitionId) {
@@ -210,4 +235,22 @@ fn health_names_a_remedy_if_the_end_of_a_sole_replica_is_unreadable() {
     assert!(operate(&mut world, id, 40), "{:?}", world.health_report());
     assert!(world.is_acknowledged(id));
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
+
+#[test]
+fn a_scrub_finds_the_intact_records_after_a_hole_that_spans_two_segments() {
+    let (mut world, id, log) = with_two_segments();
+    let frames = log.durable();
+    let first_of_second = frames.iter().find(|frame| frame.path != frames[0].path).expect("two segments");
+    world.destroying(&[id], |world| {
+        world.crash_as(0, Crash::ProcessDies);
+        let fs = &world.hosts[0].fs;
+        fs.remove_file(&frames[0].path).expect("a segment");
+        fs.zero(&first_of_second.path, first_of_second.bytes.clone()).expect("a segment");
+        drop(fs.remove_file(&first_of_second.path.with_extension("idx")));
+    });
+    world.start(0);
+    maintain(&mut world, 8);
+    assert_eq!(world.check_remedies_are_done(), Ok(()));
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
 }
