@@ -78,7 +78,9 @@ impl Reader {
 
     /// The known damage, except what an operator has accepted. A sole voter keeps its damaged file.
     pub fn unaccepted_damage(&self) -> Vec<OffsetRange> {
-        let damaged = Damage::of(&self.damage());
+        let mut damaged = Damage::of(&self.damage());
+        // The scrub also marks trimmed records, as long as their segment exists.
+        damaged.forget_before(self.log_start());
         damaged.without(&self.shared().damaged_entries().accepted).ranges().to_vec()
     }
 

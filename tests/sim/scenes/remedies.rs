@@ -254,3 +254,25 @@ fn a_scrub_finds_the_intact_records_after_a_hole_that_spans_two_segments() {
     assert_eq!(world.check_remedies_are_done(), Ok(()));
     assert_eq!(check_final_reads(&mut world), [""; 0]);
 }
+
+#[test]
+fn damage_below_the_log_start_does_not_hide_the_remedy_for_a_loss() {
+    let (mut world, id, log) = with_two_segments();
+    let batches: Vec<_> = log.durable().iter().filter(|frame| frame.header.count > 0).collect();
+    let flip = |world: &mut World, offset: usize| {
+        let frame = batches[offset];
+        world.destroying(&[id], |world| {
+            world.hosts[0].fs.flip(&frame.path, frame.bytes.end - 1, 1).expect("a segment");
+        });
+    };
+    flip(&mut world, 1);
+    world.scrub_damaged_logs(0);
+    world.pulses(20);
+    world.call_leader(id, Call::Trim { partition: id, before: Offset(5), validate_only: false });
+    world.pulses(20);
+
+    flip(&mut world, 24);
+    maintain(&mut world, 8);
+    assert_eq!(world.health_report(), [""; 0]);
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
+}
