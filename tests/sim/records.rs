@@ -96,6 +96,9 @@ impl Workload for Records {
             34..51 => self.tick(at),
             51..53 => world.trim(),
             53 if world.switches_durability => world.switch_durability(),
+            53 if world.rolls_often && !world.rng.once_in(4) => {
+                world.ask_to_alter("segment.ms", &(1000 + world.steps % 100).to_string());
+            }
             53 => world.init_producer(),
             // In small steps alone, an election would last until the next fault.
             54 | 55 => world.pulse_unpaused(3),

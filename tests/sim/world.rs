@@ -75,6 +75,8 @@ pub(crate) struct World {
     pub(crate) shard_memory: ShardMemory,
     /// Logs write an index file after every few batches.
     pub(crate) indexes_often: bool,
+    /// The topic is often altered, so that logs check the age of their segments more often than every ten seconds.
+    pub(crate) rolls_often: bool,
     pub(crate) switches_durability: bool,
     /// Whether the workload's checks tolerate a trim.
     pub(crate) allows_trims: bool,
@@ -150,6 +152,7 @@ impl World {
             follower_fetching: false,
             shard_memory: ShardMemory::default(),
             indexes_often: false,
+            rolls_often: false,
             switches_durability: false,
             allows_trims: true,
             traced: false,

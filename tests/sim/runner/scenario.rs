@@ -199,6 +199,7 @@ impl Scenario {
         world.damage.has_one_bad_disk = self.bad_disk.is_some();
         world.copies = self.has(Fault::LastCopies).then(Copies::default);
         world.agreement.allows_losses = world.copies.is_some();
+        world.rolls_often = self.has(Fault::DeletedFiles);
         world.traced = self.is_hashed;
         if self.has_little_memory {
             world.shard_memory.uncommitted_bytes = 1024;
