@@ -28,6 +28,7 @@ const RECOVER_BY_RUNBOOK: &str = "runbook \"Records are corrupt\"";
 const START_BROKERS: &str = "start the brokers that are down";
 const ACCEPT_LOSS: &str = "cluster accept-loss";
 pub(crate) const COPY_SEGMENT: &str = "a copy of its readable blocks";
+const LAGGING_NODE: &str = "a change of the voters that the replica on node ";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.
@@ -42,6 +43,8 @@ pub(crate) struct Operator {
     pub(crate) lost_host: Option<usize>,
     /// For how many seconds each partition has been unable to commit.
     outages: BTreeMap<PartitionId, u64>,
+    /// For how many seconds a repair of each partition has waited for a change of the voters.
+    lags: BTreeMap<PartitionId, u64>,
     /// For how many seconds disks have been full.
     full_seconds: u64,
     recovered: BTreeSet<PartitionId>,
@@ -89,6 +92,7 @@ impl World {
         self.free_disk_space();
         for id in record_partitions() {
             self.copy_unreadable_segments(id);
+            self.discard_lagging_replica(id);
             self.end_outage(id);
             self.restore_replication(id);
             self.accept_reported_losses(id);
@@ -179,6 +183,32 @@ impl World {
             self.operator.outages.remove(&id);
             self.coverage.counts.add("copied segments", 1);
         }
+    }
+
+    /// The runbook "Records are corrupt", if a repair waits for a replica that cannot learn the current voters.
+    fn discard_lagging_replica(&mut self, id: PartitionId) {
+        let mut texts = (0..self.hosts.len()).flat_map(|at| self.replica_problems(at, id));
+        let named =
+            texts.find_map(|text| text.split_once(LAGGING_NODE)?.1.split(' ').next()?.parse::<usize>().ok());
+        let Some(at) = named.map(|node| node - 1).filter(|_| self.ready_leader(id).is_some()) else {
+            self.operator.lags.remove(&id);
+            return;
+        };
+        let seconds = self.operator.lags.entry(id).or_default();
+        *seconds += 1;
+        if *seconds < REPAIR_SECONDS || self.copies.is_none() {
+            return;
+        }
+
+        tracing::info!("the operator removes the log of {id} on host {at}");
+        self.operator.lags.remove(&id);
+        self.crash_as(at, Crash::ProcessDies);
+        self.note_damage(at, &[id]);
+        let fs = &self.hosts[at].fs;
+        fs.remove_dir_all(&paths::partition_home(Path::new(ROOT), id)).expect("a log");
+        fs.sync_dir(&paths::topic_dir(Path::new(ROOT), id.topic)).expect("a disk that works");
+        self.start(at);
+        self.coverage.counts.add("discarded replicas", 1);
     }
 
     fn ready_leader(&self, id: PartitionId) -> Option<usize> {

@@ -374,6 +374,11 @@ impl Node {
         Some((partition.replica()?.voters().clone(), partition.voters_index()?))
     }
 
+    /// The broker of a replica, if the partition has one here too.
+    pub fn home_of(&self, id: PartitionId, replica: ReplicaId) -> Option<NodeId> {
+        self.partitions.get(&id)?.placement().nodes.get(&replica).copied()
+    }
+
     pub fn repair_peers(&self, id: PartitionId) -> RepairPeers {
         self.partitions.get(&id).map(|partition| partition.repair_peers(&self.shard)).unwrap_or_default()
     }

@@ -29,6 +29,7 @@ use caudal_proto::peer;
 use self::fetching::Fetch;
 pub(super) use self::lending::Lending;
 pub(super) use self::reporting::offsets;
+use self::verdict::Verdict;
 use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
 use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_RETRY_TICKS};
@@ -59,6 +60,8 @@ pub(super) struct Repairs {
     failures: BTreeMap<PartitionId, failures::Failure>,
     /// Logs in which no loss entries may be written, because a later start might still find the damaged entries.
     unread: BTreeSet<PartitionId>,
+    /// Logs whose last verdict was [`Verdict::NeededBy`] a replica.
+    needed_by: BTreeMap<PartitionId, ReplicaId>,
     /// Logs that a recovery will keep.
     orders: BTreeMap<PartitionId, final_repair::Order>,
     /// Logs whose replicas report that a recovery must wait for them, or that it need not because they have failed.
@@ -101,6 +104,7 @@ impl Repairs {
         }
         self.irreparable.remove(partition);
         self.unread.remove(partition);
+        self.needed_by.remove(partition);
     }
 
     /// Called when a log is deleted or replaced, or cannot be opened.
@@ -114,6 +118,13 @@ impl Repairs {
     /// Whether the log's replica has stopped, so that its remaining entries must not be written.
     pub(super) fn is_reopening(&self, partition: &PartitionId) -> bool {
         self.reopening.contains_key(partition)
+    }
+
+    fn note_verdict(&mut self, partition: PartitionId, verdict: Verdict) {
+        match verdict {
+            Verdict::NeededBy(replica) => self.needed_by.insert(partition, replica),
+            _ => self.needed_by.remove(&partition),
+        };
     }
 
     fn next_number(&mut self) -> u64 {

@@ -48,7 +48,7 @@ fn with_two_segments() -> (World, PartitionId, StoredLog) {
 /// Scrubs and applies remedies for so many seconds.
 fn maintain(world: &mut World, seconds: usize) {
     for _ in 0..seconds {
-        world.scrub_damaged_logs(0);
+        (0..world.hosts.len()).for_each(|at| world.scrub_damaged_logs(at));
         world.apply_remedies();
         world.pulses(10);
         world.check_replicas();
@@ -274,5 +274,36 @@ fn damage_below_the_log_start_does_not_hide_the_remedy_for_a_loss() {
     flip(&mut world, 24);
     maintain(&mut world, 8);
     assert_eq!(world.health_report(), [""; 0]);
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
+}
+
+#[test]
+fn health_names_the_replica_that_has_missed_a_change_of_the_voters() {
+    let (mut world, id) = with_records(5);
+    let leader = world.leader(id).expect("a leader");
+    let (holders, spare): (Vec<usize>, Vec<usize>) = (0..5).partition(|at| world.probe(*at, id).is_some());
+    let lagging = holders.iter().copied().find(|at| *at != leader).expect("a follower");
+    assert!(world.write_back(lagging));
+    world.crash_as(lagging, Crash::ProcessDies);
+    world.destroying(&[id], |world| {
+        for &at in &holders {
+            assert!(at == lagging || world.write_back(at));
+            let log = StoredLog::read(&world.hosts[at].fs, id).expect("a log");
+            let frame = log.durable().iter().find(|frame| frame.header.count > 0).expect("a batch");
+            world.hosts[at].fs.flip(&frame.path, frame.bytes.end - 1, 1).expect("a segment");
+            world.note_damage(at, &[id]);
+        }
+    });
+    world.move_to(id, &[leader, lagging, spare[0]]);
+    world.pulses(30);
+
+    world.start(lagging);
+    maintain(&mut world, 20);
+    let report = world.health_report().join("\n");
+    assert!(report.contains(&format!("the replica on node {} has not applied", node(lagging))), "{report}");
+
+    maintain(&mut world, 45);
+    assert_eq!(world.health_report(), [""; 0]);
+    assert_eq!(world.agreement.disagreement(&world.hosts), None);
     assert_eq!(check_final_reads(&mut world), [""; 0]);
 }

@@ -1,6 +1,6 @@
 //! Tells operators about damage: in the health report, and in the broker's log.
 
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_log::{Built, OffsetRange, Stretch};
 
 use super::Repairs;
@@ -36,6 +36,7 @@ impl Shard {
         } else {
             self.repairs.reported.remove(&partition);
             self.repairs.unread.remove(&partition);
+            self.repairs.needed_by.remove(&partition);
         }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
@@ -67,6 +68,11 @@ impl Shard {
             format!("{damaged} on this disk are damaged, and {}", failure.describe())
         } else if self.repairs.unread.contains(&partition) {
             format!("{damaged} on this disk are damaged, and no other replica has a copy: {UNREAD_SEGMENT}")
+        } else if let Some(node) = self.lagging_node(partition) {
+            format!(
+                "{damaged} are damaged, and no replica has a copy; they may include a change of the voters that the replica on \
+                 node {node} has not applied: if that persists, see the runbook \"Records are corrupt\""
+            )
         } else if log.is_quarantined() && log.unavailable().is_empty() {
             format!(
                 "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
@@ -92,6 +98,11 @@ impl Shard {
                 "{damaged} on this disk are damaged: fetching them from other replicas while consumers wait"
             )
         })
+    }
+
+    /// The broker whose replica keeps loss entries from being written.
+    fn lagging_node(&self, partition: PartitionId) -> Option<NodeId> {
+        self.node.home_of(partition, *self.repairs.needed_by.get(&partition)?)
     }
 
     /// What an operator can do for a replica that waits for the others.

@@ -16,6 +16,8 @@ pub(super) enum Verdict {
     Replace,
     /// Every replica lacks the entries up to this one.
     LostTo(Index),
+    /// Every replica lacks the entries, but they may include a change of the voters that this replica has not applied.
+    NeededBy(ReplicaId),
     Wait,
 }
 
@@ -37,7 +39,7 @@ pub(super) fn verdict(
     if !peers.is_complete() || meta.is_alone() || is_majority(&voters, responses, never_had) {
         return Verdict::Wait;
     }
-    let mut oldest_voters = meta.applied;
+    let mut oldest_voters = (meta.applied, ReplicaId(meta.replica_id));
     for replica in &peers.up {
         let Some(response) = responses.get(replica) else { return Verdict::Wait };
         match response.lack() {
@@ -45,12 +47,12 @@ pub(super) fn verdict(
             Lack::NotReached => {}
             Lack::Damaged | Lack::Deleted | Lack::Unspecified => return Verdict::Wait,
         }
-        oldest_voters = oldest_voters.min(response.voters_index);
+        oldest_voters = oldest_voters.min((response.voters_index, *replica));
     }
     // Loss entries must not hide a change of the voters from a replica that has yet to apply it.
     let newest_voters = newest.map_or(meta.applied, |response| response.voters_index);
-    if newest_voters >= first.0 && oldest_voters < newest_voters.min(last.0) {
-        return Verdict::Wait;
+    if newest_voters >= first.0 && oldest_voters.0 < newest_voters.min(last.0) {
+        return Verdict::NeededBy(oldest_voters.1);
     }
     Verdict::LostTo(last)
 }
@@ -137,6 +139,6 @@ mod tests {
     #[test]
     fn a_change_of_the_voters_that_a_replica_needs_is_not_given_up() {
         let changed = RepairResponse { voters_index: 33, ..response(Lack::Damaged) };
-        assert_eq!(judge(&[changed, response(Lack::NotReached)], true), Verdict::Wait);
+        assert_eq!(judge(&[changed, response(Lack::NotReached)], true), Verdict::NeededBy(ReplicaId(1)));
     }
 }
