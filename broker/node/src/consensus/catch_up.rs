@@ -1,6 +1,6 @@
 //! Followers that catch up from the leader's disk. Their entries travel apart from those for followers in step.
 //!
-//! `runtime/catch_up.rs` reads the entries, within limits. If retention has removed them, the follower replaces its log by one
+//! `broker/runtime/src/disk/catch_up.rs` reads the entries, within limits. If retention has removed them, the follower replaces its log by one
 //! that begins where the leader's does: `node/partition/snapshot.rs`.
 //!
 //! Messages of different classes can overtake each other, which would make Raft send entries again. So a follower changes its

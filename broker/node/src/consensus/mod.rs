@@ -26,6 +26,7 @@
 //! The caller supplies time, messages and proposals. It then takes a [`Ready`], which says what to write, send and apply, and
 //! reports later that the writes are synced. Several can be unsynced at a time, so a shard never waits for its disk, and
 //! the partitions of a broker share their syncs. `replica.rs` has this loop, and `partition/turn.rs` calls it.
+//! Paths that begin with `partition/` are relative to `broker/node/src/`.
 //!
 //! ```text
 //!   node ── propose, tick, step ──▶ Replica ── ready() ──▶ Ready {entries, hard state, messages, committed}
@@ -41,8 +42,8 @@
 //!   `context.rs`, `entry_ends.rs`.
 //! * **The library reads its log synchronously, which would block a shard.** It reads from memory. Older entries are read
 //!   on another thread, and sent on a separate connection. See `store.rs`, `recent.rs`, `catch_up.rs`.
-//! * **The library's decoder must not see bytes from the network (ADR 3).** Brokers exchange messages of our own. See
-//!   `wire.rs`.
+//! * **The library's decoder is unsafe for hostile input (ADR 3).** Brokers exchange messages of our own, so it sees only
+//!   changes of the voters, which a leader has encoded. See `wire.rs`.
 //! * **A seed must replay a simulation.** Election timeouts come from that seed. See `draws.rs`.
 //! * **Raft trusts that equal indexes and terms mean equal logs.** An append carries the checksum chain, which verifies that.
 //!   See `messages.rs`.
@@ -67,9 +68,10 @@
 //! * A vote or an append answer leaves only after the sync of its `Ready` and of all before it. If a `Ready` changes
 //!   term or vote, none of its messages leaves before it is durable. Heartbeat answers alone may overtake a sync that
 //!   changes neither.
-//! * Raft reads no payload from the disk: where it only uses index, term and type, the store returns entries without payload.
-//! * An append carries the chain value of the entry before it. A follower with a different one has another log, and stops
-//!   before it accepts any entry.
+//! * Raft reads no payload from the disk: where it only uses index, term and type, the store returns entries without payload,
+//!   except for changes of the voters.
+//! * An append carries the chain value of the entry before it, if that is in memory. A follower that has a different one in
+//!   memory has another log, and stops before it accepts any entry.
 //! * One entry is one record batch; its base offset is in the entry's context, so that no translation between index and offset
 //!   is needed. Entries that Raft makes by itself take offset and time from the entry before.
 
