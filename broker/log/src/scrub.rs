@@ -119,7 +119,9 @@ impl Reader {
             Err(ScanError::Io(error)) => return Err(error),
         }
         let mut holes = std::mem::take(&mut contents.holes);
-        if contents.end < part.end {
+        // A start counts the entries of missing segments to the segment before them, whose own frames may be intact.
+        let lacks_entries = part.chain.is_some() && contents.tip.index < part.last_index;
+        if contents.end < part.end || lacks_entries {
             let (first_index, first_offset) = (contents.tip.index.next(), contents.tip.next_offset);
             holes.push(Hole { first_index, first_offset, ..first });
         } else if holes.is_empty() && part.chain.is_some_and(|chain| chain != contents.tip.chain) {

@@ -103,6 +103,18 @@ fn a_file_that_is_gone_cut_short_or_unnamed_is_found() {
 }
 
 #[test]
+fn the_segment_before_a_missing_one_is_not_taken_for_damaged() {
+    let mut rig = filled();
+    rig.mark();
+    std::fs::remove_file(rig.segment(2)).unwrap();
+    let at_start = rig.restart().damage;
+    assert_eq!(at_start[0].first, Offset(9));
+
+    scrub(&rig);
+    assert_eq!(rig.log.damage(), at_start);
+}
+
+#[test]
 fn a_whole_file_of_another_history_is_found() {
     let rig = filled();
     let mut other = Rig::new(SMALL);
