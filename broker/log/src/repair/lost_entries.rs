@@ -27,6 +27,8 @@ pub(super) fn replacements(before: Tip, after: Tip, lost: Vec<(Index, Term)>) ->
             payload: Bytes::copy_from_slice(&lost_from.0.to_le_bytes()),
         };
         if index == after.index {
+            // Otherwise retention would delete the loss, and with it the report, before the records would have expired.
+            entry.append_time = after.append_time.max(before.append_time);
             entry.max_timestamp = timestamp_for(&entry, chain, after.chain);
         }
         chain = chain_of(&entry, chain);
@@ -85,7 +87,8 @@ mod tests {
             for count in [1, 3] {
                 let lost: Vec<_> = (21..21 + count).map(|index| (Index(index), Term(6))).collect();
                 let index = Index(20 + count);
-                let after = Tip { index, next_offset: Offset(45), chain: wanted, ..before };
+                let after =
+                    Tip { index, next_offset: Offset(45), append_time: 2000, chain: wanted, ..before };
                 let entries: Vec<_> = replacements(before, after, lost).collect();
                 let mut tip = before;
                 for entry in &entries {

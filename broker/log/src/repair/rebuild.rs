@@ -234,6 +234,7 @@ impl Rebuild {
                 self.replace_lost(Tip {
                     index: last,
                     next_offset: entry.base_offset,
+                    append_time: entry.append_time,
                     chain,
                     ..self.contents.tip
                 })?;
