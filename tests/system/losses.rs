@@ -121,6 +121,10 @@ async fn every_reader_of_a_single_broker_continues_after_an_accepted_loss() {
     assert_eq!(scrape(&cluster.brokers[0])["caudal_lost_offsets"], 5.0);
     cluster.run(format!("backup create {backup}")).assert_fails(4, "the run has offsets 0 to 4");
 
+    cluster.ok(["consume", TOPIC, "-g", "billing", "-n", "5"]);
+    let explained = cluster.json("group explain billing")["text"].to_string();
+    assert!(explained.contains("precious:0 from offset 5 to 9 are lost"), "{explained}");
+
     assert_eq!(cluster.json((ACCEPT, "--dry-run"))["lost"], json!([{"first_offset": 5, "last_offset": 9}]));
     cluster.run(ACCEPT).assert_fails(2, "accept the loss of offsets 5 to 9 of precious:0");
     wait_for_kafka(&cluster, &lines(0..5), ErrorCode::CORRUPT_MESSAGE).await;

@@ -2,6 +2,7 @@
 
 mod blocked;
 mod causes;
+mod losses;
 mod pace;
 mod words;
 
@@ -88,7 +89,16 @@ async fn compare(
     before: &Before,
 ) -> v1::ExplainGroupResponse {
     let blocked = blocked::find(context, now, before).await;
-    GroupHistory { now, before, blocked }.explain()
+    let explained = GroupHistory { now, before, blocked }.explain();
+    let losses = losses::find(context, now).await;
+    match losses.text {
+        None => explained,
+        // The other explanations would blame the consumer, or promise progress.
+        Some(text) if losses.is_reached && explained.cause != "no_members" => {
+            v1::ExplainGroupResponse { text, cause: "stuck".to_owned() }
+        }
+        Some(text) => v1::ExplainGroupResponse { text: format!("{} {text}", explained.text), ..explained },
+    }
 }
 
 /// The group as it was last observed for the metrics.
