@@ -113,8 +113,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     Err(Failure::new(
         Code::Partly,
         format!(
-            "run {} was added, but the cluster cannot read all records of {} ({names}): repair them as `caudal cluster health` \
-             describes, or trim the log past them, and add another run",
+            "run {} was added, but the cluster cannot read all records of {} ({names}): repair them or accept their loss, as \
+             `caudal cluster health` describes, and add another run",
             manifest.run,
             counted(damaged_topics.len() as u64, "topic")
         ),

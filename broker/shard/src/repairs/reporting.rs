@@ -79,7 +79,7 @@ impl Shard {
             )
         } else if log.is_quarantined() {
             format!(
-                "{damaged} on this disk are damaged, and no reachable replica has a copy: the replica cannot vote or lead without them; {}",
+                "{damaged} on this disk are damaged, and no reachable replica has a copy of the first of them: the replica cannot vote or lead without them; {}",
                 self.advice(partition)
             )
         } else if let Some(range) = unavailable.first() {
