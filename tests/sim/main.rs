@@ -146,8 +146,12 @@ fn index_files_of_active_segments_lose_nothing() {
 fn every_partition_serves_again_after_severe_damage() {
     let severe = |brokers| scenarios_from(FIRST_SEVERE_SEED, Records, brokers);
     let has_all = |scenario: &Scenario| SEVERE_FAULTS.iter().all(|(fault, _)| scenario.has(*fault));
-    let events = [("deleted segments", 100), ("destroyed batches", 100), ("lost batches", 30)];
-    check(severe(3).filter(has_all), (3, 40), &events);
+    // With more frequent faults, the logs hardly grow.
+    let deletes = |scenario: &Scenario| {
+        scenario.expected_count(Fault::DeletedFiles) >= 3 && scenario.steps_per_fault >= 80
+    };
+    let events = [("deleted segments", 50), ("destroyed batches", 50), ("lost batches", 30)];
+    check(severe(3).filter(has_all).filter(deletes), (2, 40), &events);
     check(severe(1).filter(|scenario| scenario.has(Fault::LastCopies)), (3, 40), &events[1..]);
 }
 

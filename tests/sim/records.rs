@@ -89,6 +89,9 @@ impl Workload for Records {
         let world = &mut self.0;
         world.now.mono_ms += 1;
         world.now.wall_ms += world.rng.below(3) as i64 - i64::from(world.rng.once_in(50)) * 500;
+        if world.rolls_often && world.steps.is_multiple_of(50) {
+            world.ask_to_alter("segment.ms", &(300 + world.steps % 7).to_string());
+        }
         match world.rng.below(100) {
             0..22 => world.produce(),
             22..28 => world.repeat(),
@@ -96,9 +99,6 @@ impl Workload for Records {
             34..51 => self.tick(at),
             51..53 => world.trim(),
             53 if world.switches_durability => world.switch_durability(),
-            53 if world.rolls_often && !world.rng.once_in(4) => {
-                world.ask_to_alter("segment.ms", &(1000 + world.steps % 100).to_string());
-            }
             53 => world.init_producer(),
             // In small steps alone, an election would last until the next fault.
             54 | 55 => world.pulse_unpaused(3),

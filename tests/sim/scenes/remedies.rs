@@ -285,18 +285,19 @@ fn health_names_the_replica_that_has_missed_a_change_of_the_voters() {
     let lagging = holders.iter().copied().find(|at| *at != leader).expect("a follower");
     assert!(world.write_back(lagging));
     world.crash_as(lagging, Crash::ProcessDies);
+    world.move_to(id, &[leader, lagging, spare[0]]);
+    world.pulses(60);
+    assert!(world.probe(spare[0], id).is_some());
+
     world.destroying(&[id], |world| {
-        for &at in &holders {
+        for at in 0..5 {
             assert!(at == lagging || world.write_back(at));
-            let log = StoredLog::read(&world.hosts[at].fs, id).expect("a log");
+            let Some(log) = StoredLog::read(&world.hosts[at].fs, id) else { continue };
             let frame = log.durable().iter().find(|frame| frame.header.count > 0).expect("a batch");
             world.hosts[at].fs.flip(&frame.path, frame.bytes.end - 1, 1).expect("a segment");
             world.note_damage(at, &[id]);
         }
     });
-    world.move_to(id, &[leader, lagging, spare[0]]);
-    world.pulses(30);
-
     world.start(lagging);
     maintain(&mut world, 20);
     let report = world.health_report().join("\n");
