@@ -285,9 +285,11 @@ fn health_names_the_replica_that_has_missed_a_change_of_the_voters() {
     let lagging = holders.iter().copied().find(|at| *at != leader).expect("a follower");
     assert!(world.write_back(lagging));
     world.crash_as(lagging, Crash::ProcessDies);
+    // It may have been the controller.
+    world.pulses(40);
     world.move_to(id, &[leader, lagging, spare[0]]);
     world.pulses(60);
-    assert!(world.probe(spare[0], id).is_some());
+    assert!(world.probe(spare[0], id).is_some(), "{:?}", world.answers.last());
 
     world.destroying(&[id], |world| {
         for at in 0..5 {
