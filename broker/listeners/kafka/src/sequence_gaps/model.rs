@@ -117,7 +117,10 @@ impl Model {
             self.reported.get_or_insert(first);
         }
         self.window.insert(first, false);
-        self.is_draining = self.drains;
+
+        // Any producer waits for its responses once it has learned of another leader.
+        let has_learned = self.target != self.leader && self.below(4) == 0;
+        self.is_draining |= self.drains || has_learned;
     }
 
     fn disconnect(&mut self) {
