@@ -207,7 +207,10 @@ fn every_refusal_is_what_the_document_says() {
             Advice::Operator => "operator",
         };
         assert_eq!(documented_action, action, "{refusal:?}");
-        let said: BTreeSet<&str> = keys.split('`').skip(1).step_by(2).collect();
+        let mut said: BTreeSet<&str> = keys.split('`').skip(1).step_by(2).collect();
+        if matches!(refusal, Refusal::DataDamaged { .. } | Refusal::ObjectDamaged { .. }) {
+            assert!(said.remove("accepted"), "only an accepted loss has this key");
+        }
         let given: BTreeSet<&str> = metadata(&refusal).into_keys().collect();
         if refusal == Refusal::Batch(Error::Timestamps { max: 0, found: 1 }) {
             continue; // the same reason for two refusals; this one has no clock to tell of
