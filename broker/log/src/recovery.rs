@@ -388,7 +388,7 @@ fn assemble(
         uses_journal: false,
         journaled: Default::default(),
         lost_end: fold.lost_end,
-        opened_with_holes: !holes.is_empty(),
+        holes_at_opening: holes.clone(),
         is_quarantined: false,
         future_dated: Default::default(),
     };

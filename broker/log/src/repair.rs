@@ -179,6 +179,19 @@ impl Log {
         (first.0..=last.0).map(|index| (Index(index), self.term_of(Index(index)))).collect()
     }
 
+    /// The term of the first entry at or after `index` whose term is known. In a hole, [`Log::term_of`] is only a lower bound.
+    pub fn known_term_from(&self, mut index: Index) -> Option<Term> {
+        while let Some(hole) = self.holes_at_opening.iter().find(|hole| hole.has(index)) {
+            index = hole.last_index.next();
+        }
+        (index <= self.last().0).then(|| self.term_of(index))
+    }
+
+    /// The first entry of a term, if the log has any.
+    pub fn first_of_term(&self, term: Term) -> Option<Index> {
+        self.terms.iter().find(|(_, other)| *other == term).map(|(first, _)| *first)
+    }
+
     /// This log will not be repaired, so everything damaged is lost. Returns the records that did not count as lost before.
     pub fn give_up_all(&self) -> Vec<OffsetRange> {
         let damaged = self.damage();

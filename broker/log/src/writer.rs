@@ -94,8 +94,8 @@ pub struct Log {
     pub(super) uses_journal: bool,
     pub(super) journaled: Journaled,
     pub(super) lost_end: bool,
-    /// Its terms, producers and transactions were derived without the entries in the holes.
-    pub(super) opened_with_holes: bool,
+    /// Its terms, producers and transactions were derived without the entries in these holes.
+    pub(super) holes_at_opening: Vec<crate::Hole>,
     pub(super) is_quarantined: bool,
     pub(super) future_dated: FutureDated,
 }

@@ -10,6 +10,7 @@
 mod failures;
 mod fetching;
 mod final_repair;
+mod history;
 mod later_start;
 mod lending;
 mod quarantine;
@@ -27,6 +28,7 @@ use caudal_broker_node::{LogEvent, Now, producers_of};
 use caudal_proto::peer;
 
 use self::fetching::Fetch;
+use self::history::History;
 pub(super) use self::lending::Lending;
 pub(super) use self::reporting::offsets;
 use self::verdict::Verdict;
@@ -82,6 +84,7 @@ struct Repair {
     source: Option<(ReplicaId, Index)>,
     /// Set if the stretch begins at another replica's log start.
     start: Option<Box<peer::Snapshot>>,
+    history: History,
 }
 
 /// What a repair waits for.
@@ -236,7 +239,8 @@ impl Shard {
             return;
         }
         let number = self.repairs.next_number();
-        let repair = Repair { number, stretch, attempt: 0, source: None, start: None };
+        let repair =
+            Repair { number, stretch, attempt: 0, source: None, start: None, history: History::default() };
         // A replica that has not applied the trim yet would send entries for which this disk has no space.
         match self.latest_start(partition).filter(|start| start.index >= first_damaged.0) {
             Some(start) => self.adopt_start(now, partition, repair, None, start),
@@ -254,7 +258,8 @@ impl Shard {
         peers.up.is_empty() && !peers.is_any_down
     }
 
-    fn start_attempt(&mut self, partition: PartitionId, repair: Repair) {
+    fn start_attempt(&mut self, partition: PartitionId, mut repair: Repair) {
+        repair.history.begin_attempt();
         let producers = repair.start.as_deref().and_then(producers_of);
         self.work_on(partition, Work::Repair { number: repair.number, stretch: repair.stretch, producers });
         self.repairs.running.insert(partition, (repair, Waits::Work));

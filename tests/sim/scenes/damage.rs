@@ -2,6 +2,7 @@
 
 mod doubt;
 mod full_disks;
+mod histories;
 mod leaders;
 mod losses;
 mod missing_segments;

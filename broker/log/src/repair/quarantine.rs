@@ -54,7 +54,7 @@ impl Log {
 
     /// Whether the log must be opened again after a repair, to derive its terms, producers and transactions from all entries.
     pub fn reopens_after_repair(&self) -> bool {
-        self.is_quarantined || self.opened_with_holes
+        self.is_quarantined || !self.holes_at_opening.is_empty()
     }
 
     /// The first entry of each damaged run.

@@ -60,6 +60,8 @@ pub struct Rebuild {
     unreplaced: Vec<(Index, Term)>,
     /// The positions, in the new and in the old file, of the last frame that has confirmed entries from another replica.
     confirmed: Option<(u64, u64)>,
+    /// The first of the entries at the end of `contents` that came from other replicas, and that no local frame has confirmed.
+    first_unconfirmed: Option<Index>,
     lost: Vec<OffsetRange>,
 }
 
@@ -91,6 +93,7 @@ impl Reader {
             sources,
             unreplaced: Vec::new(),
             confirmed: None,
+            first_unconfirmed: None,
             lost: Vec::new(),
         });
         // Nothing is written until another replica has sent what is missing here.
@@ -161,6 +164,12 @@ impl Rebuild {
         self.go_on(None, &[])
     }
 
+    /// The received entries at the end of the new file that no chain value of this log has confirmed, including both ends. If loss
+    /// entries follow them, none ever will.
+    pub fn unconfirmed(&self) -> Option<(Index, Index)> {
+        self.first_unconfirmed.map(|first| (first, self.contents.tip.index))
+    }
+
     /// Whether [`Rebuild::finish_partly`] would build a file with less damage than the old one.
     pub fn has_progress(&self) -> bool {
         self.confirmed.is_some() && self.lost.is_empty() && !self.sources.are_unreadable()
@@ -213,7 +222,7 @@ impl Rebuild {
         loop {
             let last = self.unreplaced.last().map_or(self.contents.tip.index, |(index, _)| *index);
             if last >= self.stretch.goal.index {
-                self.replace_lost(self.stretch.goal)?;
+                self.replace_lost(self.stretch.goal, Term(u64::MAX))?;
                 return Ok(None);
             }
             let next = last.next();
@@ -232,12 +241,8 @@ impl Rebuild {
             };
             if let Some(chain) = prev {
                 // The time of this entry is not used: a leader may still replace it with an earlier one.
-                self.replace_lost(Tip {
-                    index: last,
-                    next_offset: entry.base_offset,
-                    chain,
-                    ..self.contents.tip
-                })?;
+                let after = Tip { index: last, next_offset: entry.base_offset, chain, ..self.contents.tip };
+                self.replace_lost(after, entry.term)?;
                 if chain != self.contents.tip.chain {
                     return Ok(None);
                 }
@@ -245,12 +250,29 @@ impl Rebuild {
             if !self.push(&entry)? {
                 return Ok(None);
             }
-            if is_received
-                && let Some(old) = self.sources.position_after(self.contents.tip.chain, next.next())?
-            {
-                self.confirmed = Some((self.contents.end, old));
+            if is_received {
+                self.confirm_received()?;
+            } else {
+                self.first_unconfirmed = None;
             }
         }
+    }
+
+    /// Looks in the old file for the chain value of the last entry, which another replica has sent.
+    fn confirm_received(&mut self) -> io::Result<()> {
+        let Tip { index, chain, .. } = self.contents.tip;
+        let has_header = self.sources.header(index)?.is_some_and(|header| header.crc == chain);
+        let next_position = self.sources.position_after(chain, index.next())?;
+        if let Some(old) = next_position {
+            self.confirmed = Some((self.contents.end, old));
+        }
+
+        if has_header || next_position.is_some() {
+            self.first_unconfirmed = None;
+        } else {
+            self.first_unconfirmed.get_or_insert(index);
+        }
+        Ok(())
     }
 
     /// Adds the frame of an entry. Returns `false` if it cannot follow the last one.
@@ -266,8 +288,8 @@ impl Rebuild {
         Ok(true)
     }
 
-    /// Adds the replacements for the lost entries, if there are any. The last of them ended at `after`.
-    fn replace_lost(&mut self, mut after: Tip) -> io::Result<()> {
+    /// Adds the replacements for the lost entries, if there are any. The last of them ended at `after`, and had at most `term_max`.
+    fn replace_lost(&mut self, mut after: Tip, term_max: Term) -> io::Result<()> {
         if self.unreplaced.is_empty() {
             return Ok(());
         }
@@ -278,10 +300,13 @@ impl Rebuild {
         }
         let before = self.contents.tip;
         let mut lost = std::mem::take(&mut self.unreplaced);
+        let mut term_min = before.term;
         for (_, term) in &mut lost {
-            // The log assumes the lowest possible term for an entry without a header.
-            *term = before.term.max(*term);
+            // The terms of entries without a header are assumed, and must fit between those of their neighbours.
+            *term = term_min.max(term_max.min(*term));
+            term_min = *term;
         }
+        self.first_unconfirmed = None;
         for entry in replacements(before, after, lost) {
             if !self.push(&entry)? {
                 break;

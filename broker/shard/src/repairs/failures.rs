@@ -106,8 +106,12 @@ impl Shard {
         let is_replaceable = is_intact_majority(&open.meta, &failure.responses, has_verified);
         let is_quarantined = open.log.is_quarantined();
 
-        let wanted =
-            peer::Entries { first: BEFORE_EVERY_LOG, last: BEFORE_EVERY_LOG, request: failure.request };
+        let wanted = peer::Entries {
+            first: BEFORE_EVERY_LOG,
+            last: BEFORE_EVERY_LOG,
+            request: failure.request,
+            later_term: 0,
+        };
         let mut requests = Vec::new();
         for to in peers {
             let progress = failure.verified.get(&to).copied().unwrap_or_default();

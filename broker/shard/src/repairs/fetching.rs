@@ -113,7 +113,9 @@ impl Shard {
         if let Some((_, until)) = source.filter(|(replica, _)| *replica == to) {
             last = last.min(until);
         }
-        let wanted = Some(peer::Entries { first: first.0, last: last.0, request: fetch.request });
+        let later_term = self.logs.get(&partition).and_then(|open| open.log.known_term_from(last));
+        let later_term = later_term.map_or(0, |term| term.0);
+        let wanted = Some(peer::Entries { first: first.0, last: last.0, request: fetch.request, later_term });
         let message = Box::new(peer::Message { wanted, ..peer::Message::default() });
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });
     }
@@ -147,6 +149,10 @@ impl Shard {
         let is_possible =
             |entry: &&Entry| (open.log.term_of(entry.index)..=open.log.last().1).contains(&entry.term);
         entries.truncate(entries.iter().take_while(is_possible).count());
+        if let Some(last) = repair.history.filter(&open.log, &mut entries, Index(response.shared_to)) {
+            response.set_lack(Lack::Damaged);
+            response.damaged_to = last.0;
+        }
         if let Some(rebuild) = fetch.rebuild.take_if(|_| !entries.is_empty()) {
             let until = match repair.source {
                 Some((replica, until)) if replica == from && fetch.run.0 <= until => until,
@@ -200,10 +206,7 @@ impl Shard {
         if let Verdict::LostTo(last) = verdict
             && let Some(rebuild) = fetch.rebuild.take()
         {
-            let lost = open.log.with_terms((fetch.run.0, last));
-            self.work_on(partition, Work::GoOnWithout { number: repair.number, rebuild, lost });
-            self.repairs.running.insert(partition, (repair, Waits::Work));
-            return;
+            return self.lose_entries(partition, repair, rebuild, (fetch.run.0, last));
         }
         if open.meta.is_alone() {
             self.remove_unfinished(partition, fetch.rebuild.as_deref());
@@ -236,11 +239,34 @@ impl Shard {
             return self.repeat_pass(partition, repair, fetch);
         }
 
-        let Some((open, rebuild)) = self.logs.get(&partition).zip(fetch.rebuild.take()) else { return };
+        let Some(rebuild) = fetch.rebuild.take() else { return };
         mark!("recovery: a final repair gives up entries that a stopped broker may have");
         let (first, last) = fetch.run;
-        let lost = open.log.with_terms((first, fetch.lacked_to().clamp(first, last)));
-        self.work_on(partition, Work::GiveUp { number: repair.number, rebuild, lost });
+        self.lose_entries(partition, repair, rebuild, (first, fetch.lacked_to().clamp(first, last)));
+    }
+
+    /// Continues with loss entries in place of the entries in this range, which includes both ends.
+    fn lose_entries(
+        &mut self,
+        partition: PartitionId,
+        mut repair: Repair,
+        rebuild: Box<Rebuild>,
+        range: (Index, Index),
+    ) {
+        let Some(open) = self.logs.get(&partition) else { return };
+        if !repair.history.allows_loss_after(rebuild.unconfirmed()) {
+            mark!("repair: entries before a loss may belong to another history");
+            return self.start_attempt(partition, Repair { source: None, ..repair });
+        }
+
+        let number = repair.number;
+        let lost = repair.history.lost_entries(&open.log, range);
+        let work = if open.log.is_quarantined() && self.repairs.final_sources(&partition).is_some() {
+            Work::GiveUp { number, rebuild, lost }
+        } else {
+            Work::GoOnWithout { number, rebuild, lost }
+        };
+        self.work_on(partition, work);
         self.repairs.running.insert(partition, (repair, Waits::Work));
     }
 

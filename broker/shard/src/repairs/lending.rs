@@ -61,10 +61,11 @@ impl Shard {
         let open = self.logs.get(&partition).filter(|_| !self.repairs.is_reopening(&partition))?;
         let probe = self.node.probe(partition);
         let first = Index(wanted.first);
+        let commit = probe.as_ref().map_or(open.meta.known_commit(), |probe| probe.commit);
         let mut last = Index(wanted.last).min(open.log.written());
         if wanted.request == 0 {
             // Release 0.6.0 declares its records lost if it receives an entry that is truncated later.
-            last = last.min(probe.map_or(open.meta.known_commit(), |probe| probe.commit));
+            last = last.min(commit);
         }
         let content = if wanted.first < open.meta.first_index {
             Content::Start { start: stored_start(open), generation: open.meta.generation }
@@ -77,12 +78,14 @@ impl Shard {
         let is_complete = probe.is_some() || open.log.is_quarantined() && !open.log.has_lost_end();
         let certain_end = is_complete && !open.meta.doubtful_tail;
         let is_damaged = open.log.is_damaged() || open.log.has_damaged_clean_files();
+        let shared_to = commit.max(open.log.first_of_term(Term(wanted.later_term)).unwrap_or_default());
         let response = peer::RepairResponse {
             request: wanted.request,
             intact: certain_end && !is_damaged && probe.is_some(),
             certain_end,
             voters: open.meta.voters.as_ref().map(voters_to_peer),
             voters_index: open.meta.applied,
+            shared_to: shared_to.0,
             ..peer::RepairResponse::default()
         };
         Some(Lending { first, response, content, verification: None })

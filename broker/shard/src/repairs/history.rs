@@ -1,0 +1,68 @@
+//! Keeps entries of another history out of a segment that also gets loss entries.
+//!
+//! The chain value at the end of a segment verifies the entries that other replicas have sent. Loss entries interrupt that chain,
+//! so the entries just before them need another proof. Without one, they may be the uncommitted tail of an earlier leader, whose
+//! offsets belong to other records.
+
+use caudal_broker_base::ids::{Index, Term};
+use caudal_broker_log::{Entry, Log};
+
+/// What a repair knows about the entries that it receives.
+#[derive(Default)]
+pub(super) struct History {
+    /// The last entry of this attempt that is known to belong to the log. It also proves the entries that are chained before it.
+    proven_to: Index,
+    /// The ranges, including both ends, in which an earlier attempt received entries that nothing proved.
+    unproven: Vec<(Index, Index)>,
+}
+
+impl History {
+    /// Removes the entries that must not be used. If none is left, returns the end of the range that this sender cannot fill.
+    /// `shared_to` is the sender's claim in its response.
+    pub(super) fn filter(&mut self, log: &Log, entries: &mut Vec<Entry>, shared_to: Index) -> Option<Index> {
+        // Two logs that have entries of the same term are equal up to the earlier of those entries.
+        let is_proven =
+            |entry: &Entry| entry.index <= shared_to || log.known_term_from(entry.index) == Some(entry.term);
+        let proven = entries.iter().rposition(is_proven).map_or(0, |at| at + 1);
+        if proven > 0 {
+            self.proven_to = self.proven_to.max(entries[proven - 1].index);
+        }
+
+        for at in proven..entries.len() {
+            if let Some(last) = self.unproven_to(entries[at].index) {
+                entries.truncate(at);
+                return entries.is_empty().then_some(last);
+            }
+        }
+        None
+    }
+
+    /// Called before loss entries follow the received entries of `unconfirmed`. Returns `false` if some of those have no proof.
+    /// The repair must then start again, and will not use them.
+    pub(super) fn allows_loss_after(&mut self, unconfirmed: Option<(Index, Index)>) -> bool {
+        let Some((first, last)) = unconfirmed.filter(|(_, last)| *last > self.proven_to) else { return true };
+        self.unproven.push((first.max(self.proven_to.next()), last));
+        false
+    }
+
+    /// Forgets the entries of the previous attempt.
+    pub(super) fn begin_attempt(&mut self) {
+        self.proven_to = Index(0);
+    }
+
+    /// The entries in this range, which includes both ends, each with the term for its loss entry.
+    pub(super) fn lost_entries(&self, log: &Log, range: (Index, Index)) -> Vec<(Index, Term)> {
+        let mut lost = log.with_terms(range);
+        for (index, term) in &mut lost {
+            // With the lowest possible term, Raft could take the sender's entry for the same one, and leave it in that log.
+            if self.unproven_to(*index).is_some() {
+                *term = log.known_term_from(*index).unwrap_or(*term);
+            }
+        }
+        lost
+    }
+
+    fn unproven_to(&self, index: Index) -> Option<Index> {
+        self.unproven.iter().find(|(first, last)| (*first..=*last).contains(&index)).map(|(_, last)| *last)
+    }
+}
