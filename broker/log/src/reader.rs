@@ -494,14 +494,10 @@ impl Reader {
 
     /// Marks damaged entries from an index on, and their records. Returns the whole range that contains these records.
     pub(super) fn mark(&self, index: Index, first: Offset, next: Offset) -> OffsetRange {
-        self.shared.damaged_entries().note(index);
         let range = OffsetRange { first, last: Offset(next.0 - 1) };
-        if next <= first {
-            return range;
-        }
-        let mut damage = self.shared.damage();
-        damage.mark(range);
-        damage.at(first).unwrap_or(range)
+        let records = Some(range).filter(|_| first < next);
+        self.shared.note_damage(index, records);
+        records.and_then(|_| self.shared.damage().at(first)).unwrap_or(range)
     }
 }
 

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::clean::CleanStore;
 use super::contents::Indexes;
-use super::damage::Damage;
+use super::damage::{Damage, OffsetRange};
 use super::omitted::OmittedRanges;
 use super::repair::DamagedEntries;
 use super::scan::ScanError;
@@ -186,6 +186,22 @@ impl Shared {
         Some(segment)
     }
 
+    /// Notes damaged entries from an index on, and their records.
+    pub(crate) fn note_damage(&self, index: Index, records: Option<OffsetRange>) {
+        self.damaged_entries().note(index);
+        let Some(range) = records else { return };
+
+        let mut damage = self.damage();
+        let is_known = damage.at(range.first).is_some_and(|known| known.last >= range.last);
+        damage.mark(range);
+        drop(damage);
+
+        // A repair that knew only the entry has not decided about these records, and readers wait for that.
+        if !is_known {
+            self.damaged_entries().retry(index);
+        }
+    }
+
     fn open(&self, sealed: &Sealed) -> Result<Arc<Loaded>, ScanError> {
         let (segment, holes) = sealed.load(&*self.fs, &self.dir)?;
         let segment = Arc::new(segment);
@@ -194,8 +210,7 @@ impl Shared {
         if self.segments().sealed_at(sealed.tip.index).is_some_and(|now| std::ptr::eq(&**now, sealed)) {
             // Readers take an unknown range that is not marked for one that can never be repaired.
             for hole in holes {
-                self.damaged_entries().note(hole.first_index);
-                hole.offsets().into_iter().for_each(|range| self.damage().mark(range));
+                self.note_damage(hole.first_index, hole.offsets());
             }
             push_latest(&mut loaded, sealed.header.sequence, self.fs.file_cache().insert(&segment));
         }

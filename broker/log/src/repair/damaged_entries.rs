@@ -32,6 +32,11 @@ impl DamagedEntries {
         self.waiting.entry(index).or_default();
     }
 
+    /// Ends the pause in the repair of an entry.
+    pub(crate) fn retry(&mut self, index: Index) {
+        self.waiting.entry(index).and_modify(|from| *from = 0);
+    }
+
     pub(crate) fn unavailable(&mut self) -> &mut Damage {
         &mut self.unavailable
     }

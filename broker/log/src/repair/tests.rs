@@ -461,3 +461,24 @@ fn a_damaged_log_lends_all_its_intact_entries() {
         [entry(&entries, index.next()).base_offset]
     );
 }
+
+#[test]
+fn records_that_turn_out_damaged_after_their_entry_was_given_up_are_decided_at_once() {
+    let (mut rig, _) = filled();
+    let (place, frame) = rig.frames(2)[0];
+    rig.damage(2, payload_at(place) + 65, |bytes| bytes[0] ^= 4);
+    // A read by index names no offsets.
+    rig.log.reader().entries(frame.index, frame.index.next(), 1).unwrap_err();
+    let damaged = stretch(&mut rig).unwrap();
+    assert_eq!(rig.log.give_up(&damaged, 600), []);
+    assert!(stretch(&mut rig).is_none());
+
+    let reader = rig.log.reader();
+    reader.read(frame.base_offset, Offset(24), usize::MAX, true).unwrap_err();
+    let damaged = stretch(&mut rig).unwrap();
+    let lost = rig.log.give_up(&damaged, 600);
+    assert_eq!(lost.iter().map(|range| range.first).collect::<Vec<_>>(), [frame.base_offset]);
+
+    reader.read(frame.base_offset, Offset(24), usize::MAX, true).unwrap_err();
+    assert!(stretch(&mut rig).is_none(), "known damage does not start another repair");
+}
