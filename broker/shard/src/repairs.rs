@@ -265,7 +265,13 @@ impl Shard {
         self.repairs.running.insert(partition, (repair, Waits::Work));
     }
 
-    fn worked(&mut self, now: Now, partition: PartitionId, repair: Repair, progress: io::Result<Progress>) {
+    fn worked(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        mut repair: Repair,
+        progress: io::Result<Progress>,
+    ) {
         let stretch = repair.stretch;
         let Some(open) = self.logs.get(&partition) else { return };
         let segment = stretch.sequence();
@@ -291,6 +297,9 @@ impl Shard {
                 self.start_attempt(partition, Repair { attempt: repair.attempt + 1, source: None, ..repair });
             }
             Ok(Progress::Differs(rebuild)) => {
+                if repair.history.reject_unproven(rebuild.first_unconfirmed()) {
+                    return self.start_attempt(partition, Repair { attempt: 0, source: None, ..repair });
+                }
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
                 self.fail_final_repair(partition, "the other replicas have another history");
                 self.remove_unfinished(partition, Some(&rebuild));

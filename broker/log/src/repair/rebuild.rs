@@ -164,10 +164,9 @@ impl Rebuild {
         self.go_on(None, &[])
     }
 
-    /// The received entries at the end of the new file that no chain value of this log has confirmed, including both ends. If loss
-    /// entries follow them, none ever will.
-    pub fn unconfirmed(&self) -> Option<(Index, Index)> {
-        self.first_unconfirmed.map(|first| (first, self.contents.tip.index))
+    /// The first entry that no chain value of this log has confirmed. If loss entries follow it, none ever will.
+    pub fn first_unconfirmed(&self) -> Index {
+        self.first_unconfirmed.unwrap_or(self.contents.tip.index.next())
     }
 
     /// Whether [`Rebuild::finish_partly`] would build a file with less damage than the old one.

@@ -254,8 +254,7 @@ impl Shard {
         range: (Index, Index),
     ) {
         let Some(open) = self.logs.get(&partition) else { return };
-        if !repair.history.allows_loss_after(rebuild.unconfirmed()) {
-            mark!("repair: entries before a loss may belong to another history");
+        if repair.history.reject_unproven(rebuild.first_unconfirmed()) {
             return self.start_attempt(partition, Repair { source: None, ..repair });
         }
 

@@ -2,14 +2,17 @@
 //!
 //! The chain value at the end of a segment verifies the entries that other replicas have sent. Loss entries interrupt that chain,
 //! so the entries just before them need another proof. Without one, they may be the uncommitted tail of an earlier leader, whose
-//! offsets belong to other records.
+//! offsets belong to other records. The same holds if the chain value rejects a range, because it does not say where the histories part.
 
 use caudal_broker_base::ids::{Index, Term};
+use caudal_broker_base::mark;
 use caudal_broker_log::{Entry, Log};
 
 /// What a repair knows about the entries that it receives.
 #[derive(Default)]
 pub(super) struct History {
+    /// The last entry that this attempt has received.
+    received_to: Index,
     /// The last entry of this attempt that is known to belong to the log. It also proves the entries that are chained before it.
     proven_to: Index,
     /// The ranges, including both ends, in which an earlier attempt received entries that nothing proved.
@@ -28,25 +31,34 @@ impl History {
             self.proven_to = self.proven_to.max(entries[proven - 1].index);
         }
 
+        let mut unusable_to = None;
         for at in proven..entries.len() {
-            if let Some(last) = self.unproven_to(entries[at].index) {
+            unusable_to = self.unproven_to(entries[at].index);
+            if unusable_to.is_some() {
                 entries.truncate(at);
-                return entries.is_empty().then_some(last);
+                break;
             }
         }
+        let Some(last) = entries.last() else { return unusable_to };
+        self.received_to = last.index;
         None
     }
 
-    /// Called before loss entries follow the received entries of `unconfirmed`. Returns `false` if some of those have no proof.
-    /// The repair must then start again, and will not use them.
-    pub(super) fn allows_loss_after(&mut self, unconfirmed: Option<(Index, Index)>) -> bool {
-        let Some((first, last)) = unconfirmed.filter(|(_, last)| *last > self.proven_to) else { return true };
-        self.unproven.push((first.max(self.proven_to.next()), last));
-        false
+    /// Called if no chain value can confirm the entries from `first` on. Returns whether any of them has no other proof. The repair
+    /// must then start again, and will not use those.
+    pub(super) fn reject_unproven(&mut self, first: Index) -> bool {
+        let first = first.max(self.proven_to.next());
+        if first > self.received_to {
+            return false;
+        }
+        mark!("repair: entries that may belong to another history are rejected");
+        self.unproven.push((first, self.received_to));
+        true
     }
 
     /// Forgets the entries of the previous attempt.
     pub(super) fn begin_attempt(&mut self) {
+        self.received_to = Index(0);
         self.proven_to = Index(0);
     }
 

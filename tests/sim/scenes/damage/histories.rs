@@ -24,27 +24,32 @@ fn kind_of(scene: &Scene, at: usize, index: Index) -> Option<Kind> {
 
 #[test]
 fn the_uncommitted_tail_of_an_earlier_leader_does_not_replace_lost_records() {
-    let mut scene = Scene::new();
-    let deposed = scene.hosts[0];
-    let uncommitted = scene.write_old(1)[0].index.next();
-    scene.world.network.drops =
-        Box::new(|letter| matches!(letter, Letter::Message(it) if !it.entries.is_empty()));
-    assert!(!scene.world.is_acknowledged(scene.partition));
-    scene.kill(deposed);
-    scene.world.network.drops = Box::new(|_| false);
-    scene.world.pulses(100);
+    // The longer tail reaches the end of the damage, where the chain value rejects it.
+    for tail in [1, 3] {
+        let mut scene = Scene::new();
+        let deposed = scene.hosts[0];
+        let uncommitted = scene.write_old(1)[0].index.next();
+        scene.world.network.drops =
+            Box::new(|letter| matches!(letter, Letter::Message(it) if !it.entries.is_empty()));
+        for _ in 0..tail {
+            assert!(!scene.world.is_acknowledged(scene.partition));
+        }
+        scene.kill(deposed);
+        scene.world.network.drops = Box::new(|_| false);
+        scene.world.pulses(100);
 
-    // The next leader's empty entry has the index of the uncommitted batch, and its first record has that offset.
-    let receipts = scene.write_old(2);
-    assert_eq!((receipts[0].index, receipts[0].base_offset.0), (uncommitted.next(), 1));
-    destroy_two_entries(&mut scene, uncommitted, deposed);
+        // The next leader's empty entry has the index of the first uncommitted batch, and its first record has that offset.
+        let receipts = scene.write_old(2);
+        assert_eq!((receipts[0].index, receipts[0].base_offset.0), (uncommitted.next(), 1));
+        destroy_two_entries(&mut scene, uncommitted, deposed);
 
-    for at in scene.hosts {
-        assert_eq!(kind_of(&scene, at, uncommitted), Some(Kind::Loss), "host {at}");
-        assert!(scene.health(at).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(at));
-        assert!(scene.has(at, &receipts[1]) && !scene.is_replaced(at));
+        for at in scene.hosts {
+            assert_eq!(kind_of(&scene, at, uncommitted), Some(Kind::Loss), "host {at}, tail {tail}");
+            assert!(scene.health(at).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(at));
+            assert!(scene.has(at, &receipts[1]) && !scene.is_replaced(at));
+        }
+        scene.write(1);
     }
-    scene.write(1);
 }
 
 #[test]
