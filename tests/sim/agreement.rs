@@ -128,6 +128,11 @@ impl Agreement {
         Ok(())
     }
 
+    /// Whether any replica has led the partition in a later term.
+    pub(crate) fn has_leader_after(&self, partition: PartitionId, term: Term) -> bool {
+        self.led.keys().any(|(id, led_in)| *id == partition && *led_in > term)
+    }
+
     fn compare(
         &mut self,
         at: usize,

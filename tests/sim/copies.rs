@@ -25,6 +25,8 @@ struct Batch {
     holders: BTreeSet<ReplicaId>,
     /// Whether all those copies were between two damaged headers.
     is_enclosed: bool,
+    /// Whether it is from an earlier term, and no replica with a copy had stored its commit.
+    is_unproven: bool,
     /// Whether a replica first reported its loss while no log had a copy.
     is_given_up: bool,
 }
@@ -49,6 +51,10 @@ impl Copies {
     fn keeper(&self, id: PartitionId, batch: &Batch) -> Option<ReplicaId> {
         // Guarantee 8: a copy that was only in memory or in an unfinished repair may reach a log after the loss.
         if batch.is_given_up {
+            return None;
+        }
+        // Guarantee 8: a repair does not store what may belong to another history.
+        if batch.is_unproven {
             return None;
         }
         let placement = self.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
@@ -115,8 +121,10 @@ impl World {
     fn find_copies(&mut self, ids: &[PartitionId]) -> BTreeSet<BatchId> {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
+        let mut committed = BTreeSet::new();
         for host in self.hosts.iter().filter(|host| !host.gone) {
-            for (id, replica, IntactFrame { header, is_enclosed, is_synced }) in intact_batches(host, ids) {
+            for (id, replica, frame) in intact_batches(host, ids) {
+                let IntactFrame { header, is_enclosed, is_synced, is_committed } = frame;
                 let key = (id, header.base_offset.0, header.term);
                 let batch = copies.batches.entry(key).or_default();
                 batch.end = header.next_offset().0;
@@ -133,7 +141,16 @@ impl World {
                 }
                 batch.is_enclosed &= is_enclosed;
                 batch.holders.insert(replica);
+
+                if is_committed {
+                    committed.insert(key);
+                }
             }
+        }
+
+        for key @ (id, _, term) in found.iter().copied() {
+            let batch = copies.batches.get_mut(&key).expect("it was found");
+            batch.is_unproven = !committed.contains(&key) && self.agreement.has_leader_after(id, term);
         }
         found
     }

@@ -111,6 +111,8 @@ pub(crate) struct IntactFrame {
     pub(crate) is_enclosed: bool,
     /// Whether it is known to be synced.
     pub(crate) is_synced: bool,
+    /// Whether its replica has stored that it is committed.
+    pub(crate) is_committed: bool,
 }
 
 /// The batches with valid checksums on a host, including those between damaged ones.
@@ -125,7 +127,9 @@ pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(Partition
         let directory = paths::partition_dir(root, id, meta.generation);
         let names = host.fs.list(&directory).unwrap_or_default();
         for name in names.iter().filter(|name| paths::segment_sequence(name).is_some()) {
-            for frame in intact_frames(&readable_bytes(&host.fs, &directory.join(name)), synced) {
+            for frame in
+                intact_frames(&readable_bytes(&host.fs, &directory.join(name)), synced, meta.known_commit())
+            {
                 if frame.header.count > 0 && frame.header.index.0 >= meta.first_index {
                     batches.push((id, ReplicaId(meta.replica_id), frame));
                 }
@@ -147,7 +151,7 @@ pub(crate) fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
     bytes
 }
 
-fn intact_frames(bytes: &[u8], synced: Index) -> Vec<IntactFrame> {
+fn intact_frames(bytes: &[u8], synced: Index, commit: Index) -> Vec<IntactFrame> {
     // Each frame with the number of gaps before it.
     let mut frames = Vec::new();
     let mut gaps = 0;
@@ -173,6 +177,7 @@ fn intact_frames(bytes: &[u8], synced: Index) -> Vec<IntactFrame> {
     let frames = frames.into_iter();
     frames
         .map(|(header, before)| IntactFrame {
+            is_committed: header.index <= commit,
             header,
             is_enclosed: before > 0 && before < gaps,
             is_synced: header.index <= synced,
