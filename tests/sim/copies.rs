@@ -25,8 +25,8 @@ struct Batch {
     holders: BTreeSet<ReplicaId>,
     /// Whether all those copies were between two damaged headers.
     is_enclosed: bool,
-    /// Whether it is from an earlier term, and no replica with a copy had stored its commit.
-    is_unproven: bool,
+    /// The holders that could not tell it from an uncommitted batch: it is from an earlier term, and they had not stored its commit.
+    unproven: BTreeSet<ReplicaId>,
     /// Whether a replica first reported its loss while no log had a copy.
     is_given_up: bool,
 }
@@ -53,10 +53,6 @@ impl Copies {
         if batch.is_given_up {
             return None;
         }
-        // Guarantee 8: a repair does not store what may belong to another history.
-        if batch.is_unproven {
-            return None;
-        }
         let placement = self.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
         // Guarantee 8: a sole replica cannot verify the frames between two damaged headers.
         if batch.is_enclosed && placement.is_some_and(|it| it.replicas.len() == 1) {
@@ -64,10 +60,12 @@ impl Copies {
         }
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
+        // Guarantee 8: a repair does not store what may belong to another history.
         batch
             .holders
             .difference(&self.abandoned)
             .copied()
+            .filter(|replica| !batch.unproven.contains(replica))
             .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
 
@@ -121,7 +119,6 @@ impl World {
     fn find_copies(&mut self, ids: &[PartitionId]) -> BTreeSet<BatchId> {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
-        let mut committed = BTreeSet::new();
         for host in self.hosts.iter().filter(|host| !host.gone) {
             for (id, replica, frame) in intact_batches(host, ids) {
                 let IntactFrame { header, is_enclosed, is_synced, is_committed } = frame;
@@ -142,15 +139,12 @@ impl World {
                 batch.is_enclosed &= is_enclosed;
                 batch.holders.insert(replica);
 
-                if is_committed {
-                    committed.insert(key);
+                if !is_committed && self.agreement.has_leader_after(id, header.term) {
+                    batch.unproven.insert(replica);
+                } else {
+                    batch.unproven.remove(&replica);
                 }
             }
-        }
-
-        for key @ (id, _, term) in found.iter().copied() {
-            let batch = copies.batches.get_mut(&key).expect("it was found");
-            batch.is_unproven = !committed.contains(&key) && self.agreement.has_leader_after(id, term);
         }
         found
     }
