@@ -383,6 +383,11 @@ impl Node {
         self.partitions.get(&id).map(|partition| partition.repair_peers(&self.shard)).unwrap_or_default()
     }
 
+    /// Whether the log here is gone, and a move removes the replica instead of replacing it.
+    pub fn is_lost_and_leaving(&self, id: PartitionId) -> bool {
+        self.partitions.get(&id).is_some_and(Partition::is_lost_and_leaving)
+    }
+
     /// Whether the replica here leads, but is not ready, and has followers that need entries which it cannot read.
     pub fn is_blocked_by_damage(&self, id: PartitionId) -> bool {
         let Some(replica) = self.partitions.get(&id).and_then(Partition::replica) else { return false };

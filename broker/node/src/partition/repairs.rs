@@ -73,6 +73,13 @@ impl Partition {
         peers
     }
 
+    /// Whether the log here is gone, and a move removes the replica instead of replacing it.
+    pub(crate) fn is_lost_and_leaving(&self) -> bool {
+        let is_closed = matches!(self.state, ReplicaState::Closed { .. });
+        let is_lost = self.left.as_ref().is_some_and(|left| left.condition == Condition::LostLog);
+        is_closed && is_lost && !self.placement.voters.contains(&self.placement.here)
+    }
+
     /// Addresses and sends a message that does not come from Raft.
     pub(super) fn send_to(
         &self,

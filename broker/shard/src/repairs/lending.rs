@@ -111,14 +111,21 @@ impl Shard {
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });
     }
 
-    /// Responds without saying that this replica is intact, or that it lacks the entry.
+    /// Responds without saying that this replica is intact, or that it lacks the entry, unless it will never have a log again.
     fn respond_unknown(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
         // Release 0.6.0 takes every response without entries for a lack.
         if wanted.request == 0 {
             return;
         }
-        mark!("repair: a replica cannot tell whether it has an entry");
-        let response = peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
+        let mut response =
+            peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
+        if self.node.is_lost_and_leaving(partition) {
+            // The move waits for the repair, and no replacement will ever respond instead.
+            mark!("repair: a lost replica that is being moved away lacks every entry");
+            response.set_lack(Lack::NotReached);
+        } else {
+            mark!("repair: a replica cannot tell whether it has an entry");
+        }
         let repair = Some(Box::new(response));
         let message = Box::new(peer::Message { lacks: wanted.first, repair, ..peer::Message::default() });
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });

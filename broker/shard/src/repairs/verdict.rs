@@ -47,7 +47,10 @@ pub(super) fn verdict(
             Lack::NotReached => {}
             Lack::Damaged | Lack::Deleted | Lack::Unspecified => return Verdict::Wait,
         }
-        oldest_voters = oldest_voters.min((response.voters_index, *replica));
+        // A replica without a log applies no change: it leaves, or begins with a snapshot.
+        if response.voters.is_some() || response.voters_index > 0 {
+            oldest_voters = oldest_voters.min((response.voters_index, *replica));
+        }
     }
     // Loss entries must not hide a change of the voters from a replica that has yet to apply it.
     let newest_voters = newest.map_or(meta.applied, |response| response.voters_index);

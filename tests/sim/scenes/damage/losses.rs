@@ -141,3 +141,40 @@ fn a_follower_that_was_behind_receives_the_loss_entries_of_its_leader() {
     assert!(has_loss_entry(&scene, behind));
     scene.assert_reported(Some("2 to 2"));
 }
+
+/// The new replica needs the damaged entry, and the one that leaves is not replaced.
+#[test]
+fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_entry() {
+    let mut world = World::new(7, 4);
+    world.found();
+    world.network.faulty = false;
+    world.pulses(30);
+    let partition = partition_id(scene::PARTITION);
+    let spare = (0..4).find(|at| world.probe(*at, partition).is_none()).expect("a broker without a replica");
+    world.elect((spare + 1) % 4, partition);
+    let mut scene = Scene::with_world(world);
+    let [leader, follower, lost] = scene.hosts;
+    let receipts = scene.write_old(3);
+
+    // A restart empties the memory, from which a leader could send the entry.
+    scene.restart_all();
+    scene.world.elect(leader, partition);
+    scene.kill(lost);
+    let home = paths::partition_home(Path::new("/data"), partition);
+    scene.world.hosts[lost].fs.remove_dir_all(&home).expect("a log");
+    for at in [leader, follower] {
+        scene.damage(at, receipts[1].index, Part::Payload);
+        scene.scrub(at);
+    }
+    scene.world.pulses(60);
+    scene.world.move_to(partition, &[leader, follower, spare]);
+    scene.world.pulses(60);
+    assert!(scene.health(leader).contains("no reachable replica has a copy"), "{}", scene.health(leader));
+
+    scene.world.start(lost);
+    scene.world.pulses(300);
+    assert!(scene.health(leader).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(leader));
+    assert!(scene.has(spare, &receipts[2]));
+    assert!(scene.world.probe(lost, partition).is_none());
+    scene.write(1);
+}
