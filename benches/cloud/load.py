@@ -119,6 +119,6 @@ def fill(deployment: Deployment, topic: str, total_bytes: float, records: int = 
 
 def fill_journal(deployment: Deployment) -> None:
     """A busy broker overwrites its journal's files, but a new one extends them first, which takes more writes."""
-    if isinstance(deployment.servers, Caudal):
+    if isinstance(deployment.servers, Caudal) and "journal" not in deployment.light.topics:
         deployment.create_lasting_topic("journal", 16)
         fill(deployment, "journal", JOURNAL_FILL_BYTES, records=4, width=16, window=8)

@@ -17,13 +17,15 @@ MEGABYTE = 10**6
 FILL_WIDTH = 4
 # A replay must read at least this share of its bytes from the disk. Records that were written since the eviction are cached.
 UNCACHED_SHARE_MIN = 0.7
+# For the live load before a replay begins.
+ALONE_SECONDS_MAX = 3
 SCRUBBED_PARTITIONS, SCRUBBED_MEGABYTES = 4, 160
 # For each partition of the long run. The backlog begins far enough from the start of the log that retention does not overtake it.
 SEGMENT_BYTES, RETENTION_BYTES, BACKLOG_BYTES = 4 * MEGABYTE, 16 * MEGABYTE, 10 * MEGABYTE
 
 
 def uncached_topic(deployment: Deployment, partitions: int, megabytes_each: int) -> str:
-    """Kafka's brokers serve several runs, and fill the topic only for the first."""
+    """Brokers that serve several runs fill the topic only for the first."""
     topic = f"uncached-{partitions}-{megabytes_each}"
     if topic not in deployment.light.topics:
         deployment.create_lasting_topic(topic, partitions)
@@ -53,7 +55,7 @@ def replay_alone(partitions: int, megabytes_each: int, deployment: Deployment, s
 
 def while_replaying(load: Load, partitions: int, megabytes_each: int, deployment: Deployment, seconds: float) -> Sample:
     topic = uncached_topic(deployment, partitions, megabytes_each)
-    return disturbed(load, deployment, seconds, lambda: {"replay MB/s": replay(deployment, topic, partitions, seconds)})
+    return disturbed(load, deployment, min(seconds, ALONE_SECONDS_MAX), lambda: {"replay MB/s": replay(deployment, topic, partitions, seconds)})
 
 
 def while_scrubbing(load: Load, deployment: Deployment, seconds: float) -> Sample:

@@ -7,8 +7,10 @@ from functools import partial
 from benches.cloud import clients, distance, floors, reads, writes
 from benches.cloud.floors import BANDWIDTH, SYNC, TCP
 from benches.cloud.load import Load
+from benches.compare import coordinated
+from benches.compare.light import rows as light
 from benches.runner.deployment import Deployment
-from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, ON_DEFAULTS, Goal, Place, Row, Sample
+from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, ON_DEFAULTS, Goal, Place, Row, Sample, headline
 
 Workload = Callable[[Deployment, float], Sample]
 
@@ -49,6 +51,21 @@ def java(name: str, title: str, one_in_flight: bool, uses_tls: bool = False) -> 
     return replace(zones(name, title, partial(clients.java, one_in_flight), goal), uses_java=True, uses_tls=uses_tls)
 
 
+def keyed(rate: int) -> Row:
+    """Each request has one record. The rate is low, because three Kafka brokers that sync must leave CPU time to spare."""
+    arguments = {"producers": 16, "readers": 16, "keyed": 1.0}
+    busy = light.write("busy-keyed", "keyed records at full speed", 16, arguments, ("records/s",))
+    primer = replace(busy, systems=(KAFKA,), place=THREE_ZONES, primer=BUSY_CLUSTER)
+
+    title = f"{rate:,} keyed records a second on 16 partitions, end to end"
+    paced_row = light.write("zones-keyed", title, 16, arguments | {"rate": rate}, ("p50", "p99", "CPU"))
+    return replace(paced_row, place=THREE_ZONES, table="keyed records", unit_of_work="record", primer=primer)
+
+
+def jobs(local: Row) -> Row:
+    return replace(local, name=f"cloud-{local.name}", systems=EACH_DURABILITY, place=ONE_BROKER, table="jobs on a cloud volume")
+
+
 def write(name: str, title: str, load: Load, *goals: Goal) -> Row:
     alone = row(name, title, ONE_BROKER, partial(writes.steady, load), *goals)
     return replace(alone, metrics=("p50", "p99"), systems=EACH_DURABILITY, table="writes to a cloud volume")
@@ -77,9 +94,10 @@ ROWS = [
     zones("zones-producer", "one producer with five batches of 16 kB in flight",
           partial(writes.steady, Load(1, {"producers": 1, "window": 5, "records": 16})), Goal("MB/s", KAFKA, 2.2)),
     java("java-one", "Java producer, one record in flight", one_in_flight=True),
-    java("java-producer", "Java producer at full speed", one_in_flight=False),
+    headline(java("java-producer", "Java producer at full speed", one_in_flight=False)),
     java("tls-one", "Java producer with TLS and SASL, one record in flight", one_in_flight=True, uses_tls=True),
     java("tls-producer", "Java producer with TLS and SASL at full speed", one_in_flight=False, uses_tls=True),
+    keyed(250),
     row("zones-48", "240 batches of 16 kB in flight on 48 partitions", THREE_ZONES,
         partial(writes.steady, Load(48, {"producers": 16, "window": 5, "records": 16})), Goal("MB/s", BANDWIDTH, 0.7)),
     row("sdk-one", "SDK producer, one record in flight", THREE_ZONES, partial(clients.sdk, True), Goal("p50", SYNC)),
@@ -93,9 +111,12 @@ ROWS = [
     row("write-create", "10 MB/s while 500 partitions are created", ONE_BROKER, partial(writes.while_creating, TEN_MEGABYTES), Goal("p99", "p99 alone", 3)),
     row("write-roll", "10 MB/s while 500 partitions roll their segments", ONE_BROKER, partial(writes.while_rolling, TEN_MEGABYTES), Goal("p99", "p99 alone", 3)),
 
-    replace(replay("replay-long", 16, 60), systems=EACH_DURABILITY, table="live records during a replay"),
+    # The volume needs more than the 20 s of a headline row for this backlog.
+    headline(replace(replay("replay-long", 16, 170), systems=EACH_DURABILITY, table="live records during a replay")),
     replay("replay-short", 100, 7),
     row("scrub", "50 MB/s on 100 partitions during the scrub", ONE_BROKER, partial(reads.while_scrubbing, FIFTY_MEGABYTES), Goal("p99", "p99 alone", 1.2)),
+    jobs(coordinated.SINGLE_JOBS),
+    jobs(coordinated.BATCHED_JOBS),
     fast(1, "uncached replay on the fast volume, one reader", 2),
     fast(16, "uncached replay on the fast volume, 16 readers", 1.3),
 

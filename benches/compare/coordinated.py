@@ -5,13 +5,13 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
-from benches.cloud.load import SUSTAINED_SHARE
+from benches.cloud.load import SUSTAINED_SHARE, fill_journal
 from benches.compare import usage
 from benches.compare.light import topics
 from benches.compare.rows import fast_ingest, producer
 from benches.compare.streams import KIB
 from benches.runner.deployment import Deployment
-from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, NATS, ON_DEFAULTS, SYNCED_KAFKA, SYNCED_NATS, Row, Sample
+from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, NATS, ON_DEFAULTS, SYNCED_KAFKA, SYNCED_NATS, Row, Sample, headline
 
 TRANSACTION_PARTITIONS = 2
 # These clients take seconds to start, and write little.
@@ -41,6 +41,7 @@ def run(order: str, partitions: int, rate_unit: str, deployment: Deployment, sec
 
 
 def run_jobs(order: str, rate: int, partitions: int, deployment: Deployment, seconds: float) -> Sample:
+    fill_journal(deployment)
     sample = run(f"jobs {order} rate={rate}", partitions, "jobs/s", deployment, seconds)
     return sample | {"sustained": sample["jobs/s"] >= SUSTAINED_SHARE * rate}
 
@@ -57,6 +58,15 @@ def jobs(name: str, title: str, order: str, metrics: tuple[str, ...], linger: in
         name, title, partial(run_jobs, order, rate, partitions), metrics, (*EACH_DURABILITY, NATS, SYNCED_NATS),
         table="jobs", unit_of_work="job", settings={KAFKA: [producer(64 * KIB, linger, is_idempotent=True)], NATS: [nats]},
         uses_java=True, warm_up_seconds=WARM_UP_SECONDS,
+    )
+
+
+def variant(row: Row, suffix: str, difference: str, order: str) -> Row:
+    """With other settings of the share consumers, so without NATS. It follows rows that have warmed up most of its code."""
+    [settings] = row.settings[KAFKA]
+    return replace(
+        row, name=f"{row.name}-{suffix}", title=f"{row.title}, {difference}", systems=EACH_DURABILITY,
+        settings={KAFKA: [f"{settings} {order}"]}, warm_up_seconds=WARM_UP_SECONDS / 3,
     )
 
 
@@ -80,14 +90,21 @@ def bulk(name: str, title: str, commit_ms: int) -> Row:
     return Row(name, title, partial(run, order, TRANSACTION_PARTITIONS, "records/s"), ("records/s",), uses_java=True)
 
 
-TRANSACTIONS = [transactions(1, "one transactional producer"), transactions(16, "16 transactional producers")]
+SINGLE_JOBS = jobs("jobs-one", "16 workers that take one job at a time", "workers=16 take=1 backlog=400 burst=20", ("jobs/s", "CPU"), 1)
+BATCHED_JOBS = jobs(
+    "jobs-500", "4 workers that take 500 jobs at a time", "workers=4 take=500 backlog=20000 burst=500", ("jobs/s", "CPU"), 5, fast_ingest(1000, 250),
+)
+TRANSACTIONS = [transactions(1, "one transactional producer"), headline(transactions(16, "16 transactional producers"))]
 INTERVAL = bulk("commit-100ms", "one producer at full speed, with a commit every 100 ms", 100)
 IDEMPOTENT = bulk("idempotent", "one producer at full speed, without transactions", 0)
 FAILOVER = Row("failover", "the coordinator is killed", kill_coordinator, ("seconds",), ON_DEFAULTS, uses_java=True, single_run_seconds=5)
 
 ROWS = [
-    jobs("jobs-one", "16 workers that take one job at a time", "workers=16 take=1 backlog=400 burst=20", ("jobs/s", "CPU"), 1),
-    jobs("jobs-500", "4 workers that take 500 jobs at a time", "workers=4 take=500 backlog=20000 burst=500", ("jobs/s", "CPU"), 5, fast_ingest(1000, 250)),
+    headline(SINGLE_JOBS),
+    variant(SINGLE_JOBS, "poll", "without `commitSync`", "only-poll=1"),
+    BATCHED_JOBS,
+    variant(BATCHED_JOBS, "limit", "and never more", "strict-limit=1"),
+    variant(BATCHED_JOBS, "poll", "without `commitSync`", "only-poll=1"),
     jobs("jobs-live", "100 jobs a second for 4 workers", "workers=4 take=1", ("p50", "CPU"), rate=100),
     *TRANSACTIONS,
     job_cost("4", partitions=4, workers=4),

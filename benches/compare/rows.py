@@ -20,6 +20,7 @@ from benches.runner.row import (
     Place,
     Row,
     System,
+    headline,
 )
 
 # Flags of `caudal bench`, or words for the Java program.
@@ -67,7 +68,7 @@ PUBLISHED = [
         "W1", "produce 100 B", Stream("pipelined", 100), ("records/s", *COSTS), (*WRITERS, NATS, REDIS),
         pipelined() | {NATS: [fast_ingest(4000, 250)], REDIS: ["window=4000 batch=250", "window=4000"]},
     ),
-    row("W2", "produce 1 KiB", Stream("pipelined"), ("MB/s", *COSTS), WRITERS, pipelined(), Goal("MB/s", KAFKA, 1.5), Goal("MB/s", KAFKA, 1.5, SDK)),
+    headline(row("W2", "produce 1 KiB", Stream("pipelined"), ("MB/s", *COSTS), WRITERS, pipelined(), Goal("MB/s", KAFKA, 1.5), Goal("MB/s", KAFKA, 1.5, SDK))),
     row(
         "W3", "produce 64 KiB", Stream("pipelined", 64 * KIB), ("MB/s",), (*WRITERS, MEMORY_SDK, NATS, DISK),
         pipelined() | {NATS: [fast_ingest(128, 16), "window=128"]},

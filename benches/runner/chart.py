@@ -45,6 +45,10 @@ class Group(NamedTuple):
     bars: dict[str, Comparison]
 
 
+def heading_of(row: Row) -> str:
+    return ROWS.get(row.name, row.title[0].upper() + row.title[1:])
+
+
 def bars_of(row: Row, result: Result, metric: str) -> dict[str, Comparison]:
     pairs = {name: COLUMNS[name] for name in (BOTH_SYNC, NEITHER_SYNCS) if set(COLUMNS[name]) <= set(row.systems)}
     bars = {}
@@ -60,7 +64,7 @@ def select(measured: Measured) -> list[Group]:
     groups, losses = {}, []
     for row, result in measured:
         bars = bars_of(row, result, row.metrics[0])
-        groups[row.name] = Group(ROWS.get(row.name, row.title[0].upper() + row.title[1:]), row.unit(row.metrics[0]), bars)
+        groups[row.name] = Group(heading_of(row), row.unit(row.metrics[0]), bars)
         losses += [(bar.advantage, row.name) for bar in bars.values() if bar.advantage < 1 and not bar.is_tie]
     names = list(ROWS)
     if losses and min(losses)[1] not in names:

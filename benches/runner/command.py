@@ -22,7 +22,7 @@ from benches.runner.lab import Lab
 from benches.runner.loop import FAILURES, Loop, Timing, log
 from benches.runner.options import baselines, is_publishable, select
 from benches.runner.results import Measured, Saved
-from benches.runner.row import CAUDAL, NATS, REDIS, Row
+from benches.runner.row import CAUDAL, HEADLINE_SECONDS, NATS, REDIS, Row
 
 PUBLISHED = [row for row in [*light.ROWS, *full_clients.rows(), *coordinated.ROWS, *cloud.ROWS] if row.table]
 TRIAL_SECONDS_MAX = 1.5
@@ -31,13 +31,15 @@ TRIAL_SECONDS_MAX = 1.5
 def timing(options: argparse.Namespace) -> Timing:
     rewarm = options.warm / 2 if options.rewarm is None else options.rewarm
     trial_seconds = 0 if options.profile or options.no_kafka else min(TRIAL_SECONDS_MAX, options.seconds / 2)
-    return Timing(1 if options.profile else options.repeats, options.seconds, options.warm, rewarm, trial_seconds)
+    result = Timing(1 if options.profile else options.repeats, options.seconds, options.warm, rewarm, trial_seconds)
+    if not is_publishable(options):
+        return result
+    return result._replace(headline_repeats=options.headline_repeats, headline_seconds=HEADLINE_SECONDS)
 
 
 def describe_setup(options: argparse.Namespace) -> str:
     version = output(options.caudal.absolute(), "--version").strip()
-    runs = f"Medians of {timing(options).repeats} runs of {options.seconds:g} s"
-    return f"{machine.describe(options.work.resolve())} on the local disk; {version}, a {options.build} build. {runs}."
+    return f"{machine.describe(options.work.resolve())} on the local disk; {version}, a {options.build} build."
 
 
 def describe_context(packages: Packages | None) -> str:
@@ -60,8 +62,11 @@ def prepare(rows: list[Row], work: Path) -> Packages | None:
         return Packages(work, only_kafka=not any(system.product in (NATS.product, REDIS.product) for system in systems))
 
 
-def warm_up_until(signal: Path, loop: Loop, rows: list[Row]) -> None:
-    loop.warm_up_ahead(list(itertools.takewhile(lambda row: row.has_kafka and row.place == rows[0].place, rows)), signal.exists)
+def warm_up_until(signal: Path, pause: Path | None, loop: Loop, rows: list[Row]) -> None:
+    def must_stop() -> bool:
+        return signal.exists() or (pause is not None and pause.exists())
+
+    loop.warm_up_ahead(list(itertools.takewhile(lambda row: row.has_kafka and row.place == rows[0].place, rows)), must_stop)
     log(f"the warm-up has ended; the measurements begin when {signal} exists")
     while not signal.exists():
         time.sleep(0.5)
@@ -86,7 +91,7 @@ def measure(rows: list[Row], options: argparse.Namespace, saved: Saved, measured
     pending = []
     for selected in rows:
         row = replace(selected, systems=tuple(system for system in selected.systems if system.product not in missing))
-        if options.resume and (result := saved.reusable(row, describe_setup(options))):
+        if options.resume and (result := saved.reusable(row, describe_setup(options), timing(options).describe(row))):
             log(f"{row.name} has a saved result")
             measured.append((row, result))
         elif row.systems:
@@ -94,7 +99,7 @@ def measure(rows: list[Row], options: argparse.Namespace, saved: Saved, measured
     with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Lab(builds, packages, Path(scratch), options.profile)) as lab:
         loop = Loop(lab.run, timing(options))
         if options.start_when:
-            warm_up_until(options.start_when, loop, pending)
+            warm_up_until(options.start_when, options.warm_until, loop, pending)
             log_versions(builds)
         setup, context = describe_setup(options), describe_context(packages)
         for row in pending:

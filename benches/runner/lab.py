@@ -50,7 +50,7 @@ class Lab:
         try:
             deployment = self._deployment(server, turn)
             sample = self._run_workload(deployment, turn)
-            if turn.row.single_run_seconds or (server.is_caudal and turn.row.place.is_cloud):
+            if turn.row.single_run_seconds or (server.is_caudal and turn.row.place.is_cloud and not turn.row.has_kafka):
                 self._stop(server)
             else:
                 deployment.clear()

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from benches.compare.packages import Unavailable
 from benches.runner.markdown import number
 from benches.runner.results import JIT_CORES_MAX, Result
-from benches.runner.row import KAFKA, Place, Row, Sample, System, Turn, more_is_better
+from benches.runner.row import EACH_DURABILITY, KAFKA, Place, Row, Sample, System, Turn, more_is_better
 from testbed import Broken
 
 FAILURES = (Broken, Unavailable, OSError)
@@ -26,6 +26,26 @@ class Timing(NamedTuple):
     rewarm: float
     # For each client setting. With 0, the first is used.
     trial_seconds: float
+    # For headline rows. With 0, they are measured like the others.
+    headline_repeats: int = 0
+    headline_seconds: float = 0
+
+    def repeats_of(self, row: Row) -> int:
+        if row.single_run_seconds:
+            return 1
+        return self.headline_repeats if row.is_headline and self.headline_repeats else self.repeats
+
+    def seconds_of(self, row: Row, system: System) -> float:
+        """The results of other clients are not headlines."""
+        if row.is_headline and system._replace(build="") in EACH_DURABILITY:
+            return max(self.seconds, self.headline_seconds)
+        return row.single_run_seconds or self.seconds
+
+    def describe(self, row: Row) -> str:
+        lengths = [self.seconds_of(row, system) for system in row.systems]
+        repeats = self.repeats_of(row)
+        text = f"{repeats} {'run' if repeats == 1 else 'runs'} of {max(lengths):g} s"
+        return text if len(set(lengths)) == 1 else f"{text} ({min(lengths):g} s with other clients)"
 
 
 def log(text: str) -> None:
@@ -44,6 +64,15 @@ class Loop:
 
     def warm_up_ahead(self, rows: list[Row], must_stop: Callable[[], bool]) -> None:
         """Warms up rows of one place, so that `measure` need not."""
+        self._warm_up_in_passes(rows, must_stop)
+        # On a busy machine, compilers can look idle too early. A row that needs a primer is too light to reveal that later.
+        for row in rows:
+            light = row
+            while light.primer:
+                self.warm_rows -= {light.name, light.primer.name}
+                light = light.primer
+
+    def _warm_up_in_passes(self, rows: list[Row], must_stop: Callable[[], bool]) -> None:
         for _ in range(WARM_UP_PASSES_MAX):
             for row in list(rows):
                 if must_stop():
@@ -52,18 +81,18 @@ class Loop:
                     rows = [other for other in rows if other is not row]
 
     def measure(self, row: Row) -> Result:
-        result = Result()
+        result = Result(runs=self.timing.describe(row))
         if row.name not in self.warm_rows:
             self._warm_up(row, result)
         # Caudal takes over Kafka's settings, and other builds those of the first.
         for system in sorted(row.systems, key=lambda system: (system.is_caudal, bool(system.build))):
             result.settings[system.label] = self._choose_settings(row, system, result)
         spare_seconds = 0 if row.single_run_seconds else self.timing.rewarm
-        for repeat in range(1 if row.single_run_seconds else self.timing.repeats):
+        for repeat in range(self.timing.repeats_of(row)):
             first = self.rotation % len(row.systems)
             self.rotation += 1
             for system in row.systems[first:] + row.systems[:first]:
-                turn = Turn(row, system, result.settings[system.label], row.single_run_seconds or self.timing.seconds)
+                turn = Turn(row, system, result.settings[system.label], self.timing.seconds_of(row, system))
                 spare_seconds -= self._take_turn(turn, f"repeat {repeat + 1}", result, spare_seconds)
         if result.failed:
             # The failure may have replaced a JVM.

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from benches.compare.packages import ROOT
-from benches.runner.row import DISK, Row, System
+from benches.runner.row import DISK, HEADLINE_SECONDS, Row, System
 
 SYSTEM_NAMES = ["sdk", "listener", "kafka", "nats", "redis", "disk"]
 # After longer runs, a client counts as hung.
@@ -26,11 +26,13 @@ def parser(module: str, description: str | None, rows: list[Row], seconds: float
     add("--systems", nargs="+", choices=SYSTEM_NAMES, metavar="SYSTEM", help="of: %(choices)s")
     add("--no-kafka", action="store_true", help="measure only Caudal")
     add("--durability", choices=("synced", "unsynced"), help="measure only the systems that sync, or only the others")
-    add("--seconds", type=float, default=seconds, help="of each run; default: %(default)s")
+    add("--seconds", type=float, default=seconds, help=f"of each run; headline rows take at least {HEADLINE_SECONDS}; default: %(default)s")
     add("--repeats", type=int, default=3, help="runs of each system in a row; default: %(default)s")
+    add("--headline-repeats", type=int, default=0, metavar="REPEATS", help="the same for headline rows; default: --repeats")
     add("--warm", type=float, default=60, help="seconds that a row may warm up, and four times that for new JVMs; default: %(default)s")
     add("--rewarm", type=float, help="seconds that a row may spend on repeating cold runs of Kafka; default: half of --warm")
     add("--start-when", type=Path, metavar="FILE", help="warm up Kafka now, and measure when this file exists")
+    add("--warm-until", type=Path, metavar="FILE", help="with --start-when, end the warm-up when this file exists, and keep waiting")
     add("--resume", action="store_true", help="skip the rows that have a complete saved result for the same build and run length")
     add("--work", type=Path, default=ROOT / "target/compare", help="for packages, data and results; default: target/compare")
     add("--build", choices=("plain", "profile-guided"), default="plain", help="how the binary was built, for the tables; default: %(default)s")
@@ -64,7 +66,7 @@ def is_selected(system: System, options: argparse.Namespace) -> bool:
 def with_systems(row: Row, options: argparse.Namespace) -> Row:
     """Alongside Kafka, other builds run only on their defaults, which saves time."""
     row = replace(row, systems=tuple(system for system in row.systems if is_selected(system, options)))
-    ours = [system for system in row.systems if system.is_caudal and not system.build and not system.volume]
+    ours = [system for system in row.systems if system.is_caudal and not system.build]
     if row.has_kafka and not options.durability:
         ours = [system for system in ours if system.is_synced]
     systems = (*row.systems, *(system._replace(build=build) for build in baselines(options) for system in ours))
@@ -77,8 +79,8 @@ def matches(row: Row, patterns: list[str]) -> bool:
 
 def select(parser: argparse.ArgumentParser, options: argparse.Namespace, rows: list[Row]) -> list[Row]:
     """Checks the options. Within each place, the rows that need Kafka come first."""
-    if options.repeats < 1 or options.warm < 0 or not SECONDS_MIN <= options.seconds <= SECONDS_MAX:
-        parser.error(f"--repeats must be 1 or more, --warm 0 or more, and --seconds from {SECONDS_MIN} to {SECONDS_MAX}")
+    if options.repeats < 1 or min(options.warm, options.headline_repeats) < 0 or not SECONDS_MIN <= options.seconds <= SECONDS_MAX:
+        parser.error(f"--repeats must be 1 or more, --warm and --headline-repeats 0 or more, and --seconds from {SECONDS_MIN} to {SECONDS_MAX}")
     if (options.publish or options.publish_only) and not is_publishable(options):
         parser.error("--publish needs all systems, and the rows' own rates and volumes")
     for pattern in options.only + options.skip:

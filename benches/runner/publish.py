@@ -1,4 +1,4 @@
-"""Writes saved results into the benchmarks page and its chart."""
+"""Writes saved results into the benchmarks page, its summary and its chart."""
 
 import re
 from dataclasses import replace
@@ -6,11 +6,11 @@ from pathlib import Path
 from statistics import median
 
 from benches.cloud.volumes import LOCAL
-from benches.runner import chart
+from benches.runner import chart, summary
 from benches.runner.loop import log
 from benches.runner.markdown import blocks, number, paragraph, table, two_digits
 from benches.runner.results import JIT_CORES_MAX, Comparison, Measured, Result
-from benches.runner.row import COLUMNS, EACH_DURABILITY, KAFKA, SYNCED_KAFKA, Row, System, more_is_better
+from benches.runner.row import COLUMNS, EACH_DURABILITY, KAFKA, SYNCED_KAFKA, Row, Sample, System, more_is_better
 from testbed import Broken
 
 END = "<!-- to here -->"
@@ -29,14 +29,27 @@ def setup_of(row: Row, result: Result) -> str:
     return re.sub(r"\S+ on the local disk", f"{row.place.file_system} on the modelled volume `{row.place.volume}`", result.setup)
 
 
+def runs(measured: Measured) -> str:
+    """Names the rows that differ from the majority."""
+    rows_by_runs: dict[str, list[str]] = {}
+    for row, result in measured:
+        rows_by_runs.setdefault(result.runs, []).append(f"`{row.name}`")
+    usual = max(rows_by_runs, key=lambda text: len(rows_by_runs[text]))
+    parts = [f"Medians of {usual}"]
+    for text, names in rows_by_runs.items():
+        if text != usual:
+            parts.append(f"in {', '.join(names)}, of {text}")
+    return f"{'; '.join(parts)}."
+
+
 def conditions(measured: Measured) -> str:
     """Names the rows only if they were measured under different conditions."""
     rows_by_text: dict[str, list[str]] = {}
     for row, result in measured:
         rows_by_text.setdefault(f"{setup_of(row, result)} {result.context}", []).append(f"`{row.name}`")
     if len(rows_by_text) == 1:
-        return paragraph(next(iter(rows_by_text)))
-    return paragraph(" ".join(f"{', '.join(rows)}: {text}" for text, rows in rows_by_text.items()))
+        return paragraph(f"{next(iter(rows_by_text))} {runs(measured)}")
+    return paragraph(" ".join(f"{', '.join(rows)}: {text}" for text, rows in rows_by_text.items()) + f" {runs(measured)}")
 
 
 def value_cell(result: Result, system: System, metric: str) -> str:
@@ -59,8 +72,7 @@ def ratio_cell(comparison: Comparison | None) -> str:
 def comparison_cell(result: Result, metric: str, ours: System, theirs: System) -> str:
     """A ratio says nothing if a system fell behind: its latencies then grow with the length of the run."""
     comparison = result.compare(metric, ours, theirs)
-    behind = [system.product for system in (ours, theirs) if not all(result.series(system, "sustained"))]
-    if comparison and behind and not more_is_better(metric):
+    if comparison and (behind := result.fell_behind(metric, ours, theirs)):
         return f"{' and '.join(behind)} could not sustain the rate"
     return ratio_cell(comparison)
 
@@ -111,20 +123,35 @@ def caveats(measured: Measured) -> str:
     return paragraph(" ".join(sentences))
 
 
+def best_samples(row: Row, kafka: System, modes: list[Result]) -> list[Sample]:
+    """Each metric comes from the JIT mode in which its median is better, and the rest from the mode of the first."""
+    samples: list[Sample] = []
+    for metric in row.metrics:
+        medians = [median(mode.series(kafka, metric)) for mode in modes]
+        best = modes[medians.index(max(medians) if more_is_better(metric) else min(medians))]
+        samples = samples or [dict(sample) for sample in best.samples[kafka.label]]
+        for sample, value in zip(samples, best.series(kafka, metric), strict=True):
+            sample[metric] = value
+    return samples
+
+
 def result_of(row: Row, saved: dict[str, Result]) -> Result:
     """Three Kafka brokers need a warm result of both JIT modes, and get the better one."""
     if row.key not in saved:
         raise Unpublishable(f"{row.name} has no result")
     if row.place.brokers == 1:
         return saved[row.key]
-    metric = row.metrics[0]
-    modes = [saved[row.key], saved.get(replace(row, place=row.place._replace(uses_c1=True)).key, Result())]
-    if any(not result.series(KAFKA, metric) or result.is_cold(KAFKA) for result in modes):
-        raise Unpublishable(f"{row.name} needs a warm result with --kafka-c1, and one without")
-    choose = max if more_is_better(metric) else min
-    best = choose(modes, key=lambda result: median(result.series(KAFKA, metric)))
-    if any(lacks_cpu(best, kafka) for kafka in (KAFKA, SYNCED_KAFKA)):
-        raise Unpublishable(f"Kafka was limited by the CPU in {row.name}")
+    default = saved[row.key]
+    quick = saved.get(replace(row, place=row.place._replace(uses_c1=True)).key, Result())
+    if not default.is_warm(KAFKA) or not quick.is_warm(KAFKA) or quick.runs != default.runs:
+        raise Unpublishable(f"{row.name} needs a warm result with --kafka-c1, and one without, with the same number and length of runs")
+
+    best = replace(default, samples=dict(default.samples))
+    for kafka in (KAFKA, SYNCED_KAFKA):
+        if default.is_warm(kafka) and quick.is_warm(kafka):
+            best.samples[kafka.label] = best_samples(row, kafka, [default, quick])
+        if lacks_cpu(best, kafka):
+            raise Unpublishable(f"Kafka was limited by the CPU in {row.name}")
     return best
 
 
@@ -148,6 +175,11 @@ def write(page: Path, rows: list[Row], saved: dict[str, Result]) -> None:
         replace_table(page, name, blocks(conditions(measured), main_table(measured), other_clients_table(measured), caveats(measured)))
         log(f"the table {name!r} is published")
         published += measured
+    headlines = {row.name for row in rows if row.is_headline}
+    if missing := headlines - {row.name for row, _ in published}:
+        log(f"the summary is unchanged: it needs the tables of {', '.join(sorted(missing))}")
+    elif headlines:
+        replace_table(page, "the summary", summary.render(published))
     if missing := chart.ROWS.keys() - {row.name for row, _ in published}:
         log(f"the chart is unchanged: it needs the tables of {', '.join(sorted(missing))}")
     else:

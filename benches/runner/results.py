@@ -55,8 +55,10 @@ class Comparison(NamedTuple):
 class Result:
     """Of one row. By the system's label: its client settings and a sample for each repeat, or why it failed."""
 
-    # The machine, Caudal's build, and the number and length of the runs.
+    # The machine and Caudal's build.
     setup: str = ""
+    # Their number and length.
+    runs: str = ""
     # The versions of the other programs, and the date.
     context: str = ""
     settings: dict[str, str] = field(default_factory=dict)
@@ -71,6 +73,15 @@ class Result:
 
     def is_cold(self, system: System) -> bool:
         return median(self.series(system, "JIT cores") or [0]) > JIT_CORES_MAX
+
+    def is_warm(self, system: System) -> bool:
+        return system.label in self.samples and not self.is_cold(system)
+
+    def fell_behind(self, metric: str, *systems: System) -> list[str]:
+        """The products that did not sustain the row's rate, if that makes this metric meaningless."""
+        if more_is_better(metric):
+            return []
+        return [system.product for system in systems if not all(self.series(system, "sustained"))]
 
     def is_complete(self, row: Row) -> bool:
         return all(system.label in self.samples for system in row.systems) and not self.is_cold(KAFKA) and not self.is_cold(SYNCED_KAFKA)
@@ -101,6 +112,6 @@ class Saved:
         partial.write_text(json.dumps({key: asdict(saved) for key, saved in self.results.items()}, indent=1))
         partial.replace(self.file)
 
-    def reusable(self, row: Row, setup: str) -> Result | None:
+    def reusable(self, row: Row, setup: str, runs: str) -> Result | None:
         result = self.results.get(row.key)
-        return result if result and result.setup == setup and result.is_complete(row) else None
+        return result if result and result.setup == setup and result.runs == runs and result.is_complete(row) else None

@@ -1,7 +1,7 @@
 """What is measured: a row, the systems that take turns in it, and its goals."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from benches.cloud.volumes import LOCAL
@@ -11,6 +11,9 @@ if TYPE_CHECKING:
 
 # The metrics of one run. Rates end in "/s", latencies are in ms, "CPU" is in µs per unit of work, and "memory" is in MB.
 Sample = dict[str, float]
+
+# Shorter runs miss checkpoints and writeback.
+HEADLINE_SECONDS = 20
 
 
 class System(NamedTuple):
@@ -65,7 +68,7 @@ class Place(NamedTuple):
     brokers: int = 1
     volume: str = LOCAL
     round_trip_ms: float = 0
-    # Caudal gets new brokers for each run instead of each row, and Kafka's TLS listener requires SASL.
+    # In rows without Kafka, Caudal gets new brokers for each run instead of each row. Kafka's TLS listener requires SASL.
     is_cloud: bool = False
     file_system: str = "xfs"
     # Kafka has only the quick JIT compiler.
@@ -106,6 +109,8 @@ class Row:
     warm_up_seconds: float = 4
     # A busier row that warms up Kafka first.
     primer: "Row | None" = None
+    # The README and the page's summary show it, so its runs last at least HEADLINE_SECONDS.
+    is_headline: bool = False
 
     @property
     def has_kafka(self) -> bool:
@@ -127,6 +132,10 @@ class Row:
     def unit(self, metric: str) -> str:
         units = {"p50": "p50, ms", "p99": "p99, ms", "CPU": f"CPU, µs per {self.unit_of_work}", "memory": "memory, MB"}
         return units.get(metric, metric)
+
+
+def headline(row: Row) -> Row:
+    return replace(row, is_headline=True)
 
 
 class Turn(NamedTuple):

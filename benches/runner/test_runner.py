@@ -9,10 +9,10 @@ from pathlib import Path
 from unittest.mock import Mock, patch
 
 from benches.compare.packages import ROOT
-from benches.runner import chart, command, options, publish
+from benches.runner import chart, command, options, publish, summary
 from benches.runner.loop import Loop, Timing
 from benches.runner.results import Comparison, Result
-from benches.runner.row import CAUDAL, EACH_DURABILITY, KAFKA, MEMORY_CAUDAL, SYNCED_KAFKA, Place, Row, Sample, System, Turn
+from benches.runner.row import BOTH_SYNC, CAUDAL, EACH_DURABILITY, KAFKA, MEMORY_CAUDAL, SDK, SYNCED_KAFKA, Place, Row, Sample, System, Turn
 from testbed import Broken
 
 FIRST = Row("first", "a row", Mock(), ("MB/s",), table="one")
@@ -74,6 +74,14 @@ class Turns(Case):
         loop.measure(SECOND)
         self.assertEqual(len(self.systems.warm_ups()), 4)
 
+    def test_a_primer_runs_again_after_a_warm_up_ahead(self) -> None:
+        row = replace(FIRST, primer=replace(SECOND, systems=(KAFKA,)))
+        loop = self.systems.loop(warm=60)
+        loop.warm_up_ahead([row], must_stop=lambda: False)
+        self.systems.turns.clear()
+        loop.measure(row)
+        self.assertEqual([turn.row.name for turn in self.systems.turns if turn.is_warm_up], ["second", "first", "first"])
+
     def test_a_cold_run_is_repeated(self) -> None:
         self.systems.cold_runs = 2
         self.assertEqual(self.systems.loop(rewarm=5).measure(FIRST).series(KAFKA, "JIT cores"), [0, 0, 0])
@@ -121,7 +129,30 @@ class Verdicts(Case):
         self.assertRaises(publish.Unpublishable, publish.result_of, row, saved)
         self.systems.rates[KAFKA] = 300
         saved["first, C1"] = self.systems.loop().measure(row)
-        self.assertIs(publish.result_of(row, saved), saved["first, C1"])
+        self.assertEqual(publish.result_of(row, saved).series(KAFKA, "MB/s"), [300, 300, 300])
+        saved["first, C1"].runs = "3 runs of 1 s"
+        self.assertRaises(publish.Unpublishable, publish.result_of, row, saved)
+
+    def test_each_of_kafkas_metrics_comes_from_its_better_jit_mode(self) -> None:
+        row = replace(FIRST, place=Place(3), metrics=("p50", "CPU"))
+        default = Result(samples={CAUDAL.label: [{"p50": 9, "CPU": 9}], KAFKA.label: [{"p50": 2, "CPU": 5}]})
+        quick = Result(samples={KAFKA.label: [{"p50": 1, "CPU": 7}]})
+        result = publish.result_of(row, {"first": default, "first, C1": quick})
+        self.assertEqual(result.samples, {CAUDAL.label: [{"p50": 9, "CPU": 9}], KAFKA.label: [{"p50": 1, "CPU": 5}]})
+
+    def test_the_summary_shows_the_headlines_and_counts_all_rows(self) -> None:
+        measured = [(replace(FIRST, is_headline=True), self.systems.loop().measure(FIRST))]
+        self.systems.rates[MEMORY_CAUDAL] = 50
+        measured.append((SECOND, self.systems.loop().measure(SECOND)))
+        text = summary.render(measured)
+        self.assertIn("(`first`) | local disk | MB/s | Kafka, 2.0 × | tie | Caudal, 10 × |", text)
+        self.assertNotIn("(`second`)", text)
+        self.assertIn("| neither syncs | 0 | 1 | 1 |", text)
+        self.assertIn("Kafka is ahead in `second`.", text)
+
+    def test_the_summary_gives_no_factor_against_a_system_that_fell_behind(self) -> None:
+        result = Result(samples={CAUDAL.label: [{"p50": 2, "sustained": 1}], SYNCED_KAFKA.label: [{"p50": 4000, "sustained": 0}]})
+        self.assertEqual(summary.verdict(replace(FIRST, metrics=("p50",)), result, BOTH_SYNC), ("Caudal", "Kafka could not sustain the rate"))
 
     def test_the_chart_adds_the_largest_loss_at_equal_durability(self) -> None:
         measured = []
@@ -137,7 +168,8 @@ class Verdicts(Case):
         page = (ROOT / "docs/reference/benchmarks.md").read_text("utf-8")
         for row in command.PUBLISHED:
             self.assertEqual(page.count(f"<!-- {row.table} is generated"), 1, row.table)
-        self.assertLessEqual(set(chart.ROWS), {row.name for row in command.PUBLISHED})
+        self.assertLessEqual(set(chart.ROWS), {row.name for row in command.PUBLISHED if row.is_headline})
+        self.assertEqual(page.count("<!-- the summary is generated"), 1)
 
     def test_a_cloud_row_names_the_systems_that_had_no_idle_core(self) -> None:
         result = Result(samples={CAUDAL.label: [{"idle cores": 0.1}], KAFKA.label: [{"idle cores": 1}]})
@@ -153,12 +185,12 @@ class Commands(Case):
         lab = Mock(return_value=Mock(run=self.systems.run))
         self.enterContext(patch.multiple(command, Lab=lab, PUBLISHED=ROWS, prepare=Mock(return_value=None), output=Mock(return_value="caudal 1")))
 
-    def command(self, arguments: str) -> str:
+    def command(self, arguments: str, rows: list[Row] = ROWS) -> str:
         self.systems.turns.clear()
-        parser = options.parser("fake", "", ROWS, seconds=1)
+        parser = options.parser("fake", "", rows, seconds=1)
         parser.set_defaults(caudal=Path("caudal"), work=self.page.parent, page=self.page, warm=0, repeats=1)
         with redirect_stdout(io.StringIO()) as printed:
-            command.run(parser, parser.parse_args(arguments.split()), ROWS)
+            command.run(parser, parser.parse_args(arguments.split()), rows)
         return printed.getvalue()
 
     def assert_page_has(self, text: str) -> None:
@@ -168,6 +200,15 @@ class Commands(Case):
         self.command("--publish --build profile-guided")
         self.assert_page_has("| 0.50 (0.50 to 0.50), Kafka | 1.1 (1.1 to 1.1), tie | 10 (10 to 10), Caudal |")
         self.assert_page_has("a profile-guided build")
+
+    def test_a_headline_row_runs_longer_and_its_table_says_so(self) -> None:
+        rows = [FIRST, replace(SECOND, is_headline=True, systems=(*EACH_DURABILITY, SDK))]
+        self.command("--publish --baseline old --headline-repeats 2", rows)
+        lengths = {(turn.row.name, turn.system.uses_sdk, turn.seconds) for turn in self.systems.turns}
+        self.assertEqual(lengths, {("first", False, 1), ("second", False, 20), ("second", True, 1)})
+        self.assert_page_has("Medians of 1 run of 1 s; in `second`, of 2 runs of 20 s (1 s with other clients).")
+        self.command("--no-kafka", rows)
+        self.assertEqual({turn.seconds for turn in self.systems.turns}, {1})
 
     def test_a_table_without_all_its_rows_is_unchanged(self) -> None:
         self.command("--publish --skip second")
@@ -186,6 +227,11 @@ class Commands(Case):
     def test_the_results_of_another_build_are_not_continued(self) -> None:
         self.command("")
         self.command("--resume --build profile-guided")
+        self.assertEqual(len(self.systems.turns), 12)
+
+    def test_shorter_runs_are_not_continued(self) -> None:
+        self.command("")
+        self.command("--resume --seconds 2")
         self.assertEqual(len(self.systems.turns), 12)
 
     def test_a_failure_is_marked_and_fails_the_command(self) -> None:

@@ -5,7 +5,7 @@ from functools import partial
 
 from benches.compare.light import workload
 from benches.compare.light.system import Arguments
-from benches.runner.row import KAFKA, MEMORY_CAUDAL, ON_DEFAULTS, Goal, Place, Row
+from benches.runner.row import KAFKA, MEMORY_CAUDAL, ON_DEFAULTS, Goal, Place, Row, headline
 
 TABLE = "the light client"
 LATENCIES = ("p50", "p99")
@@ -39,14 +39,14 @@ TAILS: Arguments = {"producers": 50, "readers": 200, "rate": 8000}
 FAN_OUT: Arguments = {"producers": 1, "readers": 500, "rate": 50}
 
 ROWS = [
-    write("devices", "500 connections, one record per request", 16, {"producers": 500}, ("records/s", "CPU"), Goal("records/s", KAFKA, 2)),
+    headline(write("devices", "500 connections, one record per request", 16, {"producers": 500}, ("records/s", "CPU"), Goal("records/s", KAFKA, 2))),
     wide(16, window=5),
     wide(200, window=5),
-    wide(1000, window=2),
+    headline(wide(1000, window=2)),
     replay("270k", "270 kB", 270),
-    replay("16k", "16 KiB", 16),
+    headline(replay("16k", "16 KiB", 16)),
     replay("1k", "1 KiB", 1),
-    write("live", "1,000 records a second, end to end", 16, LIVE, LATENCIES),
+    headline(write("live", "1,000 records a second, end to end", 16, LIVE, LATENCIES)),
     write("live-replay", "live records while four readers replay", 16, LIVE, LATENCIES, Goal("p50", KAFKA, 1.5), Goal("p99", KAFKA, 1), has_replay=True),
     write("rate-replay", "records of 1 kB at full speed while four readers replay", 16, BULK, ("records/s", "replay MB/s"), has_replay=True),
     write("tails", "200 readers of 200 partitions, 8,000 records a second", 200, TAILS, LATENCIES, Goal("p99", KAFKA, 1)),

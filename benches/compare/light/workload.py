@@ -1,8 +1,8 @@
-"""One run of the light client on the local disk."""
+"""One run of the light client."""
 
 from contextlib import ExitStack
 
-from benches.cloud.load import RECORD_BYTES, SUSTAINED_SHARE, UNBOUNDED_SECONDS, Period, fill
+from benches.cloud.load import RECORD_BYTES, SUSTAINED_SHARE, UNBOUNDED_SECONDS, Period, fill, fill_journal
 from benches.compare.light.system import Arguments
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
@@ -52,6 +52,7 @@ def replay(batch_records: int, deployment: Deployment, seconds: float) -> Sample
 
 
 def write(partitions: int, arguments: Arguments, has_replay: bool, deployment: Deployment, seconds: float) -> Sample:
+    fill_journal(deployment)
     replayed = replayed_topic(deployment, 16) if has_replay else None
     # Readers start at offset 0, and large batches would fill the disk. Other rows write on, as production does.
     needs_new_topic = "readers" in arguments or "records" in arguments

@@ -25,7 +25,7 @@ interface JobQueue {
         /** Waits briefly for up to `take` jobs, and passes on the first eight bytes of each. */
         void take(LongConsumer ids) throws Exception;
 
-        /** Acknowledges those jobs, and waits until the server confirms it. */
+        /** Acknowledges those jobs, and waits until the server confirms it. With `only-poll=1`, the next `take` acknowledges them. */
         void acknowledge() throws Exception;
 
         /** Lets a waiting `take` return early. Another thread calls it. */

@@ -53,10 +53,11 @@ final class Jobs {
         long count = finishedInAll() - before, took = System.nanoTime() - started;
 
         await("every job is acknowledged", () -> finishedInAll() == sentInAll);
+        // A worker that only polls would release its last jobs if it closed now.
+        await("the server counts every job as acknowledged", () -> queue.unfinished() == 0);
         isDone = true;
         workers.forEach(JobQueue.Worker::wakeUp);
         for (Thread thread : threads) thread.join();
-        await("the server counts every job as acknowledged", () -> queue.unfinished() == 0);
         queue.delete();
         return Load.json(count, startedMillis, took, latencies.build().toArray());
     }

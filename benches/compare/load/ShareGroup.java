@@ -20,12 +20,16 @@ final class ShareGroup implements JobQueue {
     private final KafkaTopic topic;
     private final String name;
     private final int take;
+    private final boolean hasStrictLimit, onlyPolls;
     private final KafkaProducer<byte[], byte[]> producer;
 
     ShareGroup(KafkaTopic topic, Order order) throws Exception {
         this.topic = topic;
         name = topic.name();
         take = order.number("take");
+        // By default, Kafka hands out whole batches. That is cheaper, but a worker could not take a single job.
+        hasStrictLimit = take == 1 || order.number("strict-limit") == 1;
+        onlyPolls = order.number("only-poll") == 1;
         var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
         topic.admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, name), List.of(earliest))).all().get();
         producer = topic.producer(order);
@@ -47,8 +51,7 @@ final class ShareGroup implements JobQueue {
 
     @Override
     public Worker worker() {
-        // By default, Kafka hands out whole batches. That is cheaper, but a worker could not take a single job.
-        String mode = take == 1 ? "record_limit" : "batch_optimized";
+        String mode = hasStrictLimit ? "record_limit" : "batch_optimized";
         var settings = topic.client(Map.of("group.id", name, "max.poll.records", Integer.toString(take), "share.acquire.mode", mode));
         var consumer = new KafkaShareConsumer<>(settings, new ByteBufferDeserializer(), new ByteBufferDeserializer());
         consumer.subscribe(List.of(name));
@@ -64,6 +67,7 @@ final class ShareGroup implements JobQueue {
 
             @Override
             public void acknowledge() {
+                if (onlyPolls) return;
                 for (var error : consumer.commitSync().values()) {
                     if (error.isPresent()) throw error.get();
                 }
