@@ -64,6 +64,8 @@ pub(super) struct Repairs {
     unread: BTreeSet<PartitionId>,
     /// Logs whose last verdict was [`Verdict::NeededBy`] a replica.
     needed_by: BTreeMap<PartitionId, ReplicaId>,
+    /// Logs whose last verdicts were [`Verdict::Wait`], with the tick of the first of them.
+    waiting_since: BTreeMap<PartitionId, u64>,
     /// Logs that a recovery will keep.
     orders: BTreeMap<PartitionId, final_repair::Order>,
     /// Logs whose replicas report that a recovery must wait for them, or that it need not because they have failed.
@@ -108,6 +110,7 @@ impl Repairs {
         self.irreparable.remove(partition);
         self.unread.remove(partition);
         self.needed_by.remove(partition);
+        self.waiting_since.remove(partition);
     }
 
     /// Called when a log is deleted or replaced, or cannot be opened.
@@ -123,7 +126,13 @@ impl Repairs {
         self.reopening.contains_key(partition)
     }
 
-    fn note_verdict(&mut self, partition: PartitionId, verdict: Verdict) {
+    fn note_verdict(&mut self, partition: PartitionId, verdict: Verdict, tick: u64) {
+        if verdict == Verdict::Wait {
+            self.waiting_since.entry(partition).or_insert(tick);
+        } else {
+            self.waiting_since.remove(&partition);
+        }
+
         match verdict {
             Verdict::NeededBy(replica) => self.needed_by.insert(partition, replica),
             _ => self.needed_by.remove(&partition),

@@ -185,7 +185,7 @@ impl Shard {
             return self.replace_with_snapshot(now, partition, &repair.stretch);
         }
         let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
-        self.repairs.note_verdict(partition, verdict);
+        self.repairs.note_verdict(partition, verdict, self.ticks);
         // The earliest start keeps the most entries here.
         let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
         let usable = starts.filter(|start| start.index >= fetch.run.0.0 && open.can_adopt(start));

@@ -4,6 +4,7 @@ use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_log::{Built, OffsetRange, Stretch};
 
 use super::Repairs;
+use crate::limits::REPAIR_RETRY_TICKS;
 use crate::{OpenLog, Shard, ShardEffect};
 
 /// How many ranges of offsets a message lists.
@@ -37,6 +38,7 @@ impl Shard {
             self.repairs.reported.remove(&partition);
             self.repairs.unread.remove(&partition);
             self.repairs.needed_by.remove(&partition);
+            self.repairs.waiting_since.remove(&partition);
         }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
@@ -73,7 +75,7 @@ impl Shard {
                 "{damaged} are damaged, and no replica has a copy; they may include a change of the voters that the replica on \
                  node {node} has not applied: if that persists, see the runbook \"Records are corrupt\""
             )
-        } else if log.is_quarantined() && log.unavailable().is_empty() {
+        } else if log.is_quarantined() && log.unavailable().is_empty() && !self.is_repair_stalled(partition) {
             format!(
                 "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
             )
@@ -98,6 +100,14 @@ impl Shard {
                 "{damaged} on this disk are damaged: fetching them from other replicas while consumers wait"
             )
         })
+    }
+
+    /// Whether a repair has waited for a while. Two damaged replicas with diverged logs can wait for each other.
+    fn is_repair_stalled(&self, partition: PartitionId) -> bool {
+        self.repairs
+            .waiting_since
+            .get(&partition)
+            .is_some_and(|since| self.ticks >= since + REPAIR_RETRY_TICKS)
     }
 
     /// The broker whose replica keeps loss entries from being written.

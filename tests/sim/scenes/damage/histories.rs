@@ -17,6 +17,18 @@ fn destroy_two_entries(scene: &mut Scene, first: Index, lagging: usize) {
     scene.world.pulses(250);
 }
 
+/// Kills a leader after it has written batches that reach no follower, and has raised its durable mark.
+fn leave_uncommitted(scene: &mut Scene, leader: usize, batches: usize) {
+    scene.world.network.drops =
+        Box::new(|letter| matches!(letter, Letter::Message(it) if !it.entries.is_empty()));
+    for _ in 0..batches {
+        assert!(!scene.world.is_acknowledged(scene.partition));
+    }
+    scene.world.pulses(15);
+    scene.kill(leader);
+    scene.world.network.drops = Box::new(|_| false);
+}
+
 fn kind_of(scene: &Scene, at: usize, index: Index) -> Option<Kind> {
     let entries = crate::agreement::entries(&scene.world.hosts[at], scene.partition, index, index.next());
     entries.first().map(|entry| entry.kind)
@@ -29,13 +41,7 @@ fn the_uncommitted_tail_of_an_earlier_leader_does_not_replace_lost_records() {
         let mut scene = Scene::new();
         let deposed = scene.hosts[0];
         let uncommitted = scene.write_old(1)[0].index.next();
-        scene.world.network.drops =
-            Box::new(|letter| matches!(letter, Letter::Message(it) if !it.entries.is_empty()));
-        for _ in 0..tail {
-            assert!(!scene.world.is_acknowledged(scene.partition));
-        }
-        scene.kill(deposed);
-        scene.world.network.drops = Box::new(|_| false);
+        leave_uncommitted(&mut scene, deposed, tail);
         scene.world.pulses(100);
 
         // The next leader's empty entry has the index of the first uncommitted batch, and its first record has that offset.
@@ -70,5 +76,28 @@ fn a_record_before_a_loss_is_kept_if_its_term_or_its_commit_proves_it() {
             assert!(scene.has(at, &kept[0]), "host {at}, new term: {has_new_term}");
             assert_eq!(kind_of(&scene, at, kept[0].index.next()), Some(Kind::Loss));
         }
+    }
+}
+
+/// Each of the two is replaced only if the other is intact.
+#[test]
+fn two_damaged_replicas_with_diverged_tails_refer_to_the_runbook() {
+    let mut scene = Scene::new();
+    let first_leader = scene.hosts[0];
+    let first_tail = scene.write_old(1)[0].index.next();
+    leave_uncommitted(&mut scene, first_leader, 3);
+    scene.world.pulses(100);
+    let second_leader = scene.world.leader(scene.partition).expect("a leader");
+    leave_uncommitted(&mut scene, second_leader, 2);
+
+    scene.damage(first_leader, first_tail, Part::Payload);
+    scene.damage(second_leader, first_tail.next(), Part::Payload);
+    scene.world.start(first_leader);
+    scene.world.start(second_leader);
+    scene.world.pulses(250);
+
+    assert_eq!(scene.world.leader(scene.partition), None);
+    for at in [first_leader, second_leader] {
+        assert!(scene.health(at).contains("see the runbook"), "{}", scene.health(at));
     }
 }
