@@ -4,18 +4,19 @@
 //! batch is verified each time. A [replay thread](crate::host::background) reads everything by itself. These threads wait neither for
 //! the remote store (see [`Cold`]) nor for the [`DiskBudget`], which loads uncached batches before they are read.
 
+mod pool;
+
 use std::io;
 use std::ops::ControlFlow;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Reader, Visibility};
 use caudal_broker_shard::LogRead;
-use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
+use self::pool::Pool;
 use crate::clock::Clock;
 use crate::host::background::{ReplayThreads, is_replay_thread};
 use crate::limits;
@@ -23,19 +24,17 @@ use crate::pacing::disk_budget::{Class, DiskBudget};
 use crate::remote::cold::{Cold, ColdStats};
 use crate::remote::store::RemoteStore;
 
-type Job = Box<dyn FnOnce() + Send>;
-
 /// The pool; cheap to clone. Its threads end when the last clone is dropped.
 #[derive(Clone)]
 pub struct Readers {
-    jobs: mpsc::Sender<Job>,
+    pool: Arc<Pool>,
     clock: Clock,
     cold: Arc<Cold>,
     disk_budget: Arc<DiskBudget>,
     replay_threads: Arc<ReplayThreads>,
 }
 
-/// The pool has ended, or the read panicked: the broker's log has the reason.
+/// The read panicked: the broker's log has the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the read was not executed")]
 pub struct NotRead;
@@ -52,14 +51,8 @@ impl Readers {
     /// # Errors
     /// A thread cannot be started.
     pub fn with_threads(clock: Clock, threads: usize) -> io::Result<Readers> {
-        let (jobs, waiting) = mpsc::channel::<Job>(limits::READS_WAITING_MAX);
-        let waiting = Arc::new(Mutex::new(waiting));
-        for number in 0..threads {
-            let waiting = Arc::clone(&waiting);
-            std::thread::Builder::new().name(format!("reader-{number}")).spawn(move || serve(&waiting))?;
-        }
         Ok(Readers {
-            jobs,
+            pool: Arc::new(Pool::start(threads)?),
             clock,
             cold: Cold::new(None, clock),
             disk_budget: Arc::default(),
@@ -86,7 +79,7 @@ impl Readers {
 
     /// How many reads wait for a thread.
     pub fn waiting(&self) -> usize {
-        self.jobs.max_capacity() - self.jobs.capacity()
+        self.pool.waiting()
     }
 
     /// Whether uncached reads of consumers wait for their turn at the disk.
@@ -109,7 +102,7 @@ impl Readers {
                 let _ = to.send(work());
             }
         });
-        self.jobs.send(job).await.map_err(|_| NotRead)?;
+        self.pool.submit(job).await;
         result.await.map_err(|_| NotRead)
     }
 
@@ -272,16 +265,6 @@ impl Readers {
             self.run(move || reader.record_at(from, end)).await?
         };
         Ok(found.map(|found| found.map(|(offset, dates)| (offset, dates.since(now_ms)))))
-    }
-}
-
-fn serve(waiting: &Mutex<mpsc::Receiver<Job>>) {
-    loop {
-        let job = waiting.lock().blocking_recv();
-        let Some(job) = job else { return };
-        if catch_unwind(AssertUnwindSafe(job)).is_err() {
-            tracing::error!("a read panicked; its request is rejected");
-        }
     }
 }
 
