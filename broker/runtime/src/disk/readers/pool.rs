@@ -113,9 +113,13 @@ mod tests {
     const THREADS: usize = 4;
 
     fn wait_until_idle(pool: &Pool) {
-        while pool.shared.state.lock().idle.len() < THREADS {
-            std::thread::yield_now();
+        for _ in 0..60_000 {
+            if pool.shared.state.lock().idle.len() == THREADS {
+                return;
+            }
+            std::thread::park_timeout(std::time::Duration::from_millis(1));
         }
+        panic!("the threads do not become idle");
     }
 
     #[tokio::test]
