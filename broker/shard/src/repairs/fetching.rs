@@ -2,7 +2,7 @@
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Entry, Rebuild};
+use caudal_broker_log::{Entry, Kind, Rebuild};
 use caudal_broker_node::{LogEvent, Now, RepairPeers};
 use caudal_proto::peer::{self, Lack};
 
@@ -142,7 +142,13 @@ impl Shard {
             return;
         }
         // Only the chain value proves that an entry is the right one, but most entries of another history fail this check.
-        if entries.first().is_some_and(|entry| entry.term < open.log.term_of(entry.index)) {
+        let is_older = |entry: &Entry| entry.term < open.log.term_of(entry.index);
+        let older_losses = entries.iter().take_while(|entry| entry.kind == Kind::Loss && is_older(entry));
+        if let Some(last) = older_losses.last() {
+            // The terms of loss entries are assumed, so the sender may well have the entries after them.
+            response.set_lack(Lack::Damaged);
+            response.damaged_to = last.index.0;
+        } else if entries.first().is_some_and(is_older) {
             mark!("repair: a replica has an older history");
             response.set_lack(Lack::NotReached);
         }

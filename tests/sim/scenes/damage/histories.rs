@@ -101,3 +101,43 @@ fn two_damaged_replicas_with_diverged_tails_refer_to_the_runbook() {
         assert!(scene.health(at).contains("see the runbook"), "{}", scene.health(at));
     }
 }
+
+/// A replica that starts with damage assumes the lowest possible terms for its loss entries. A running one knows the real ones.
+#[test]
+fn loss_entries_with_a_lower_term_do_not_hide_the_intact_entries_after_them() {
+    let mut scene = Scene::new();
+    let [restarted, running, quarantined] = scene.hosts;
+    let noop = scene.write_old(1)[0].index.next();
+    scene.world.elect(running, scene.partition);
+    let receipts = scene.write_old(3);
+    assert_eq!(receipts[0].index, noop.next());
+
+    scene.kill(restarted);
+    scene.kill(quarantined);
+    for at in scene.hosts {
+        scene.damage(at, noop, Part::Header);
+        scene.damage(at, receipts[0].index, Part::Header);
+        if at != restarted {
+            scene.damage(at, receipts[1].index, Part::Header);
+        }
+    }
+
+    // Only the restarted replica gets responses, so it writes its loss entries first.
+    let first = scene.replica(restarted).0;
+    let only_to = |replica: u64| {
+        Box::new(
+            move |letter: &Letter| matches!(letter, Letter::Message(it) if it.wanted.is_some() && it.from != replica),
+        )
+    };
+    scene.world.network.drops = only_to(first);
+    scene.world.start(restarted);
+    scene.world.start(quarantined);
+    scene.world.pulses(100);
+    assert_eq!(kind_of(&scene, restarted, noop), Some(Kind::Loss));
+
+    scene.world.network.drops = only_to(scene.replica(running).0);
+    scene.scrub(running);
+    scene.world.pulses(250);
+    assert_eq!(kind_of(&scene, running, noop), Some(Kind::Loss));
+    assert!(scene.has(running, &receipts[1]));
+}

@@ -131,9 +131,14 @@ impl Scene {
         fs.set_quota(Some(fs.used() + free));
     }
 
+    /// The replica that a host had at first.
+    pub(super) fn replica(&self, at: usize) -> ReplicaId {
+        self.replicas[self.hosts.iter().position(|host| *host == at).expect("a host")]
+    }
+
     /// Whether a host runs another replica than at first.
     pub(super) fn is_replaced(&self, at: usize) -> bool {
-        let first = self.replicas[self.hosts.iter().position(|host| *host == at).expect("a host")];
+        let first = self.replica(at);
         let records = MetaLog::peek(&*self.world.hosts[at].fs, Path::new("/data")).expect("a meta log");
         records[&self.partition].replica_id != first.0 || records[&self.partition].removed
     }
