@@ -32,6 +32,7 @@ from tests.soak.queue_load import QueueLoad
 from tests.soak.resources import Resources
 from tests.soak.schema_load import SchemaLoad
 from tests.soak.site import Site
+from tests.soak.stream_group import StreamGroup
 
 # Retention, tombstones and caches need about this long to reach their steady state.
 LEVELLING_MINUTES = 30
@@ -44,8 +45,8 @@ class Soak:
         self.producers = [self.log, self.queue, self.delayed, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
         self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
         self.topics = [*self.writes, log_load.TABLE, slow_readers.TOPIC, delayed_load.TARGET, delayed_load.WAITING, "__audit"]
-        self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups)]
-        self.readers, self.lake, self.standby, _ = self.copies
+        self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups, StreamGroup)]
+        self.readers, self.lake, self.standby, *_ = self.copies
         self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program], self.wait_for_progress)
 
     def say(self, text):
