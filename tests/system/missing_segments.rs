@@ -1,6 +1,7 @@
 //! An operator deletes segment files, and then follows the runbooks.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use caudal_harness::{Cluster, Fixture, wait};
@@ -136,4 +137,25 @@ fn a_broker_that_stopped_gracefully_votes_after_its_repair_while_another_is_down
     cluster.restart(&[0, 1]);
     cluster.input("new\n").ok(["produce", TOPIC]);
     assert!(cluster.brokers[0].log().contains("repaired a damaged segment"));
+}
+
+#[test]
+fn one_scrub_finds_all_damage_of_a_replica_that_is_being_repaired() {
+    let mut cluster = stage(62);
+    cluster.brokers[0].stop().unwrap();
+    for (number, path) in segments(&cluster, 0).iter().take(11).enumerate() {
+        let file = std::fs::File::options().write(true).open(path).unwrap();
+        if number % 2 == 0 {
+            // The start notices this, and the log is opened again after each repair.
+            file.set_len(400_000).unwrap();
+        } else {
+            file.write_all_at(b"y", 100_000).unwrap();
+        }
+    }
+
+    cluster.restart(&[0]);
+    cluster.ok("cluster scrub");
+    let again = cluster.json("cluster scrub");
+    assert!(again["nodes"].as_array().unwrap().iter().all(|node| node["damaged"] == 0), "{again}");
+    assert_readable(&cluster, 62, &BTreeSet::new());
 }

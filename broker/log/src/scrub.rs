@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use caudal_broker_base::ids::{Index, Offset};
 
@@ -53,18 +54,30 @@ impl Reader {
     /// # Errors
     /// The file system fails, or `pace` stops the scrub.
     pub fn scrub(&self, after: u64, pace: &Arc<dyn Pace>) -> io::Result<Option<Scrubbed>> {
-        let cuts = self.shared().cuts();
-        let Some(part) = self.part_behind(after) else { return Ok(None) };
-        let sequence = part.sequence;
-        let holes = self.holes(&part, pace)?;
-        // What retention or a truncation has removed meanwhile no longer belongs to the log: other records may get its offsets.
-        let is_here = self.shared().cuts() == cuts
-            && self.part_behind(after).is_some_and(|part| part.sequence == sequence);
-        let holes = if is_here { holes } else { Vec::new() };
-        for hole in &holes {
-            self.mark(hole.first_index, hole.first_offset, hole.next_offset);
+        loop {
+            let cuts = self.shared().cuts();
+            let Some(part) = self.part_behind(after) else { return Ok(None) };
+            let sequence = part.sequence;
+            let holes = self.holes(&part, pace)?;
+            if holes.is_empty() || self.part_behind(after).is_none_or(|part| part.sequence != sequence) {
+                // What retention or a truncation has removed meanwhile no longer belongs to the log.
+                return Ok(Some(Scrubbed { sequence, damaged: 0 }));
+            }
+            if self.shared().cuts() != cuts {
+                // Other entries may have replaced those that seem damaged. Only another read can tell.
+                continue;
+            }
+
+            for hole in &holes {
+                self.mark(hole.first_index, hole.first_offset, hole.next_offset);
+            }
+            return Ok(Some(Scrubbed { sequence, damaged: holes.len() }));
         }
-        Ok(Some(Scrubbed { sequence, damaged: holes.len() }))
+    }
+
+    /// Whether the log has been opened again. Damage that this reader finds from now on is not repaired.
+    pub fn is_superseded(&self) -> bool {
+        self.shared().is_superseded.load(Ordering::SeqCst)
     }
 
     /// The number of the active segment.

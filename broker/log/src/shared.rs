@@ -59,6 +59,8 @@ pub(super) struct Shared {
     recent_from: AtomicI64,
     /// How often written entries were truncated.
     cuts: AtomicU64,
+    /// Set when the log has been opened again, just before the new one inherits the known damage.
+    pub(super) is_superseded: AtomicBool,
     /// The sealed segments that were read last; the latest is at the back. The file cache may have closed them since.
     loaded: Mutex<VecDeque<(u64, Cached<Loaded>)>>,
     _active_slot: ActiveSlot,
@@ -93,6 +95,7 @@ impl Shared {
             damaged_entries,
             recent_from,
             cuts,
+            is_superseded: AtomicBool::new(false),
             loaded,
             long_transactions: Mutex::default(),
             omitted: Mutex::default(),

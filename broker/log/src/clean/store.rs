@@ -205,6 +205,19 @@ impl CleanStore {
         overlaps.filter(|range| range.first <= range.last).map(|range| state.damaged.mark(range)).count() > 0
     }
 
+    /// Marks what was known to be damaged in the same files before the log was opened again.
+    pub(crate) fn inherit_damage(&self, previous: &CleanStore) {
+        let damaged = previous.state().damaged.ranges().to_vec();
+        let layout = self.layout();
+        for range in damaged {
+            for piece in &layout.pieces {
+                if piece.first <= range.last && range.first < piece.next {
+                    self.mark(piece, range);
+                }
+            }
+        }
+    }
+
     /// Verifies the first piece that ends after an offset. Returns its end and the number of damaged places in it.
     pub(crate) fn scrub(&self, after: Offset, pace: &Arc<dyn Pace>) -> io::Result<Option<(Offset, usize)>> {
         let piece = self.layout().pieces.iter().find(|piece| piece.next > after).cloned();

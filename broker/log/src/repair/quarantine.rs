@@ -2,12 +2,13 @@
 //! uncommitted entries and its active segment can be rebuilt.
 
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use caudal_broker_base::ids::Index;
 
 use super::{Built, Stretch};
 use crate::limits::SECTOR_BYTES;
-use crate::{Log, LogStart, Tip, footer, paths};
+use crate::{Log, LogStart, Reader, Tip, footer, paths};
 
 impl Log {
     /// Quarantines a log that has just been opened, if it is damaged.
@@ -25,12 +26,19 @@ impl Log {
         self.lost_end
     }
 
-    /// Adds damage that was known before the log was opened again. An opening does not read all entries.
-    pub fn note_damaged(&self, damaged: &[Index]) {
+    /// Adds the damage that was known before the log was opened again, because an opening does not read all entries.
+    /// The readers of the previous log may have found some of it after that log was closed.
+    pub fn inherit_damage(&self, previous: &Reader, repaired: Option<&Stretch>) {
+        // First, so that every finding of a scrub is either inherited or read again.
+        previous.shared().is_superseded.store(true, Ordering::SeqCst);
+        self.shared.clean.inherit_damage(&previous.shared().clean);
+
+        let damaged = previous.shared().damaged_entries().due(u64::MAX);
         let mut known = self.shared.damaged_entries();
         for index in damaged {
-            if (self.start.first_index..=self.written()).contains(index) {
-                known.note(*index);
+            let is_repaired = repaired.is_some_and(|stretch| stretch.contains(index));
+            if !is_repaired && (self.start.first_index..=self.written()).contains(&index) {
+                known.note(index);
             }
         }
     }

@@ -151,6 +151,40 @@ fn entries_that_are_cut_while_they_are_read_are_not_damaged() {
 }
 
 #[test]
+fn damage_is_found_although_later_entries_are_cut_during_the_read() {
+    let rig = filled();
+    let (place, frame) = rig.frames(1)[0];
+    rig.damage(1, payload_at(place) + 65, |bytes| bytes[0] ^= 4);
+    let reader = rig.log.reader();
+    let cutting = Arc::new(Cutting(Mutex::new(rig)));
+    let pace = Arc::clone(&cutting) as Arc<dyn Pace>;
+
+    assert_eq!(reader.scrub(0, &pace).unwrap(), Some(Scrubbed { sequence: 1, damaged: 1 }));
+    let rig = cutting.0.lock().unwrap();
+    assert_eq!((rig.log.truncations(), rig.log.damaged_indexes()), (1, vec![frame.index]));
+}
+
+#[test]
+fn a_reopened_log_inherits_the_findings_that_were_not_repaired() {
+    let mut rig = filled();
+    rig.mark();
+    let [first, second] = [1, 2].map(|sequence| {
+        let (place, frame) = rig.frames(sequence)[0];
+        rig.damage(sequence, payload_at(place) + 65, |bytes| bytes[0] ^= 4);
+        frame.index
+    });
+    let previous = rig.log.reader();
+    let repaired = rig.log.stretch_with(first).unwrap();
+    let reopened = rig.open_log().log;
+    scrub(&rig);
+    assert!(!previous.is_superseded() && !reopened.is_damaged());
+
+    reopened.inherit_damage(&previous, Some(&repaired));
+    assert_eq!(reopened.damaged_indexes(), [second]);
+    assert!(previous.is_superseded() && !reopened.reader().is_superseded());
+}
+
+#[test]
 fn a_scrub_that_is_stopped_finds_nothing() {
     let rig = filled();
     std::fs::write(rig.segment(1), b"nothing").unwrap();

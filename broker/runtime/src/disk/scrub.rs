@@ -129,10 +129,19 @@ impl Scrubber {
         &self,
         view: &PartitionView,
         pace: &Arc<Steady>,
-        scrub: impl FnOnce(&Reader, &Arc<dyn Pace>) -> io::Result<Option<T>> + Send + 'static,
+        scrub: impl Fn(&Reader, &Arc<dyn Pace>) -> io::Result<Option<T>> + Copy + Send + 'static,
     ) -> Option<T> {
-        let (reader, pace) = (view.reader()?, Arc::clone(pace) as Arc<dyn Pace>);
-        let read = tokio::task::spawn_blocking(move || scrub(&reader, &pace)).await;
+        let read = loop {
+            let reader = view.reader()?;
+            let used = Arc::clone(&reader);
+            let pace = Arc::clone(pace) as Arc<dyn Pace>;
+            let read = tokio::task::spawn_blocking(move || scrub(&used, &pace)).await;
+
+            // A quarantined log is opened again after each repair, and then misses what this read has found.
+            if !reader.is_superseded() || view.state().closed.is_some() {
+                break read;
+            }
+        };
         match read {
             Ok(Ok(found)) => return found,
             Ok(Err(error)) => {

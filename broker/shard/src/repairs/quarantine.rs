@@ -1,16 +1,17 @@
 //! Takes a damaged replica out of its Raft group, and lets it return after the repair (ADR 73).
 
-use caudal_broker_base::ids::{Index, PartitionId};
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::mark;
-use caudal_broker_log::{Job, MetaField, PartitionMeta, Recovered, Stretch};
+use caudal_broker_log::{Job, MetaField, PartitionMeta, Reader, Recovered, Stretch};
 use caudal_broker_node::{LogEvent, Now};
 
 use crate::{Owner, Shard};
 
 /// What a log that is opened again inherits.
-#[derive(Default)]
 pub(super) struct Reopening {
-    damaged: Vec<Index>,
+    /// The log that is closed, for its known damage. A scrub can still add to that.
+    previous: Option<Reader>,
+    repaired: Option<Stretch>,
     /// Whether this damage quarantines it even if the opening finds no hole.
     leaves_raft: bool,
 }
@@ -26,12 +27,13 @@ impl Shard {
         recovered.log.note_holes(&recovered.holes);
         let known = self.repairs.reopening.remove(&partition);
         let is_mark_exact = known.is_some() || recovered.is_mark_exact;
-        let known = known.unwrap_or_default();
-        recovered.log.note_damaged(&known.damaged);
+        if let Some(Reopening { previous: Some(previous), repaired, .. }) = &known {
+            recovered.log.inherit_damage(previous, repaired.as_ref());
+        }
         if self.repairs.final_sources(&partition).is_some() {
             // It stays out of Raft after its repair too. Otherwise the others might elect a leader just before the recovery.
             recovered.log.quarantine_for_recovery();
-        } else if known.leaves_raft || recovered.needs_quarantine(meta) {
+        } else if known.is_some_and(|known| known.leaves_raft) || recovered.needs_quarantine(meta) {
             recovered.log.quarantine();
         }
         if !recovered.log.is_quarantined() || !recovered.log.is_damaged() {
@@ -53,30 +55,33 @@ impl Shard {
 
     /// Quarantines a running replica whose damage cannot be repaired while Raft changes its log.
     pub(crate) fn begin_quarantine(&mut self, now: Now, partition: PartitionId) {
-        let Some(open) = self.logs.get(&partition) else { return };
-        mark!("quarantine: a running replica leaves Raft");
-        self.reopen_after_round(
-            now,
-            partition,
-            Reopening { damaged: open.log.damaged_indexes(), leaves_raft: true },
-        );
+        if self.logs.get(&partition).is_some() {
+            mark!("quarantine: a running replica leaves Raft");
+            self.reopen_after_round(now, partition, None, true);
+        }
     }
 
     /// Lets a replica return that was quarantined although it has no damage.
     pub(super) fn end_quarantine(&mut self, now: Now, partition: PartitionId) {
-        self.reopen_after_round(now, partition, Reopening::default());
+        self.reopen_after_round(now, partition, None, false);
     }
 
     pub(super) fn reopen_after_repair(&mut self, now: Now, partition: PartitionId, repaired: &Stretch) {
-        let Some(open) = self.logs.get(&partition) else { return };
-        let mut damaged = open.log.damaged_indexes();
-        damaged.retain(|index| !repaired.contains(*index));
-        self.reopen_after_round(now, partition, Reopening { damaged, leaves_raft: false });
+        if self.logs.get(&partition).is_some() {
+            self.reopen_after_round(now, partition, Some(*repaired), false);
+        }
     }
 
     /// Opens a log again once its meta changes are durable, because the replica then relies on its stored term and vote.
-    fn reopen_after_round(&mut self, now: Now, partition: PartitionId, reopening: Reopening) {
-        self.repairs.reopening.insert(partition, reopening);
+    fn reopen_after_round(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        repaired: Option<Stretch>,
+        leaves_raft: bool,
+    ) {
+        let previous = self.logs.get(&partition).map(|open| open.log.reader());
+        self.repairs.reopening.insert(partition, Reopening { previous, repaired, leaves_raft });
         // With an exact durable mark, the opening cannot take a damaged entry for a torn write.
         if let Some(open) =
             self.logs.get(&partition).filter(|open| open.log.synced().0 > open.meta.durable_index)

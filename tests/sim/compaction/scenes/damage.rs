@@ -91,6 +91,23 @@ fn readers_wait_for_clean_records_that_only_a_stopped_broker_has() {
 }
 
 #[test]
+fn a_reopened_log_inherits_the_damage_of_its_clean_files() {
+    let mut cluster = cluster(1, &[]);
+    cluster.put_large(20);
+    cluster.await_cleaning();
+    cluster.stop(0);
+    let path = cluster.clean_files(0, partition()).remove(0);
+    cluster.world.hosts[0].fs.flip(&path, 8192, 1).expect("a clean file");
+    let previous = cluster.open_log(0).reader();
+    previous.scrub_clean(Offset(0), &(Arc::new(AtOnce) as Arc<dyn Pace>)).expect("a disk that works");
+
+    let reopened = cluster.open_log(0);
+    assert!(!reopened.has_damaged_clean_files(), "an opening reads only the summaries");
+    reopened.inherit_damage(&previous, None);
+    assert!(reopened.has_damaged_clean_files());
+}
+
+#[test]
 fn cleaning_does_not_hide_a_damaged_segment() {
     let mut cluster = cluster(1, &[]);
     cluster.held.insert(0);
