@@ -15,7 +15,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster accept-loss flights:3 --dry-run
   caudal cluster accept-loss flights:3";
 
-const EFFECT: &str = "consumers, queues and backups skip these offsets; a transaction that was open there counts as aborted in this partition";
+const EFFECT: &str = "consumers, queues and backups skip these offsets; a transaction that was open there may be incomplete or missing in this partition";
 
 /// Accept the loss of records that no replica has, so that consumers and backups continue after them; no replica is discarded
 #[derive(Debug, clap::Args)]
