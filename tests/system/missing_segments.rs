@@ -141,21 +141,18 @@ fn a_broker_that_stopped_gracefully_votes_after_its_repair_while_another_is_down
 
 #[test]
 fn one_scrub_finds_all_damage_of_a_replica_that_is_being_repaired() {
-    let mut cluster = stage(62);
+    let mut cluster = stage(32);
     cluster.brokers[0].stop().unwrap();
-    for (number, path) in segments(&cluster, 0).iter().take(11).enumerate() {
+    for path in &segments(&cluster, 0)[1..6] {
         let file = std::fs::File::options().write(true).open(path).unwrap();
-        if number % 2 == 0 {
-            // The start notices this, and the log is opened again after each repair.
-            file.set_len(400_000).unwrap();
-        } else {
-            file.write_all_at(b"y", 100_000).unwrap();
-        }
+        file.write_all_at(b"y", 100_000).unwrap();
     }
+    // The start notices only this. It quarantines the log, which is opened again after each repair, during the slow scrub.
+    delete_segments(&cluster, 0, &[0]);
 
-    cluster.restart(&[0]);
+    cluster.brokers[0].restart_with(&["scrub.bytes_per_second=4000000"]).unwrap();
     cluster.ok("cluster scrub");
     let again = cluster.json("cluster scrub");
     assert!(again["nodes"].as_array().unwrap().iter().all(|node| node["damaged"] == 0), "{again}");
-    assert_readable(&cluster, 62, &BTreeSet::new());
+    assert_readable(&cluster, 32, &BTreeSet::new());
 }
