@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,18 +15,30 @@ type franz struct {
 	producer *kgo.Client
 }
 
-// create gives each topic two partitions.
+// create gives each topic two partitions, and waits for their leaders.
 func create(brokers, topics []string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	created, err := kadm.NewClient(client).CreateTopics(context.Background(), 2, -1, nil, topics...)
+	admin := kadm.NewClient(client)
+	created, err := admin.CreateTopics(context.Background(), 2, -1, nil, topics...)
 	if err != nil {
 		return err
 	}
-	return created.Error()
+	if err := created.Error(); err != nil {
+		return err
+	}
+
+	// A busy Apache Kafka responds before it leads the new partitions, and sarama soon gives up its retries.
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+		ends, err := admin.ListEndOffsets(context.Background(), topics...)
+		if err == nil && ends.Error() == nil && len(ends) == len(topics) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the partitions of %v have no leaders after a minute", topics)
 }
 
 func (of *franz) options(id string, more ...kgo.Opt) []kgo.Opt {
