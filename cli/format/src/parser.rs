@@ -201,6 +201,10 @@ impl<R: BufRead> Parser<R> {
             match next {
                 Some(byte) if byte.is_ascii_digit() && digits.len() <= DIGITS_MAX => digits.push(byte),
                 None if digits.is_empty() => return Err(StepError::End),
+                Some(byte) if digits.is_empty() => {
+                    let found = byte.escape_ascii();
+                    return Err(StepError::What(format!("expected a digit but found \"{found}\"")));
+                }
                 _ => return Ok(digits),
             }
             self.input.consume(1);

@@ -26,7 +26,9 @@ impl Ends {
         let mut ends = BTreeMap::new();
         for topic in topics {
             let partitions = admin.partitions(topic).await?;
-            for (partition, answer) in held::end_offsets(admin, topic, &partitions, isolation).await? {
+            let (answers, held_partitions) = held::end_offsets(admin, topic, &partitions, isolation).await?;
+            held::warn(topic, &held_partitions);
+            for (partition, answer) in answers {
                 let answer =
                     answer.map_err(|error| Failure::from(error).about(format_args!("{topic}:{partition}")));
                 ends.insert((topic.clone(), partition), answer?.offset.unwrap_or(0));

@@ -9,7 +9,7 @@ use super::damage::Damage;
 use super::output::Output;
 use super::{Args, growth, plan};
 use crate::clock;
-use crate::context::Context;
+use crate::context::{Context, tell};
 use crate::failure::Failure;
 
 /// Prints records until there is nothing more to read.
@@ -38,6 +38,12 @@ async fn assign(
 ) -> Result<BTreeMap<String, usize>, Failure> {
     let admin = client.admin();
     let now_ms = clock::wall_ms();
+    if args.offset.has_swapped_times(now_ms) {
+        tell(
+            "warning: the range of --offset ends before it begins: put the earlier time first, as in @-2h:@-1h",
+        );
+    }
+
     let mut assigned = BTreeMap::new();
     let mut topics: Vec<&String> = args.topics.iter().collect();
     topics.sort();

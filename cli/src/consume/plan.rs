@@ -35,25 +35,29 @@ pub(super) async fn courses(
     let needs_end = exit_at_end || range.to.is_some() || matches!(range.from, Begin::BeforeEnd(_));
     let needs_start = matches!(range.from, Begin::BeforeEnd(_) | Begin::AfterStart(_));
     let starts = if needs_start { look_up(OffsetSpec::Start).await? } else { BTreeMap::new() };
-    let reads_to_end = range.to.map_or(exit_at_end, |until| matches!(until, Until::End));
-    let ends = if reads_to_end {
-        offsets(topic, held::end_offsets(admin, topic, partitions, isolation).await?)?
-    } else if needs_end {
-        offsets(topic, admin.list_end_offsets(topic, partitions, isolation).await?)?
+    let (ends, held_partitions) = if needs_end {
+        held::end_offsets(admin, topic, partitions, isolation).await?
     } else {
-        BTreeMap::new()
+        Default::default()
     };
+    let ends = offsets(topic, ends)?;
     let stops = match range.to {
         Some(Until::Time(time)) => look_up(OffsetSpec::TimestampMs(time.resolve(now_ms))).await?,
         _ => BTreeMap::new(),
     };
+    let marks_of = |partition: i32| Marks {
+        start: starts.get(&partition).copied().flatten(),
+        end: ends.get(&partition).copied().flatten(),
+        stop: stops.get(&partition).copied().flatten(),
+    };
+
+    let mut cut_short = held_partitions;
+    cut_short.retain(|&partition| marks_of(partition).is_limited_by_end(range, exit_at_end));
+    held::warn(topic, &cut_short);
+
     let mut courses = Vec::with_capacity(partitions.len());
     for &partition in partitions {
-        let marks = Marks {
-            start: starts.get(&partition).copied().flatten(),
-            end: ends.get(&partition).copied().flatten(),
-            stop: stops.get(&partition).copied().flatten(),
-        };
+        let marks = marks_of(partition);
         let course = marks.course(partition, range, exit_at_end, now_ms);
         if let Some((offset, end)) = marks.beyond(course) {
             let first = offsets(topic, admin.list_offsets(topic, &[partition], OffsetSpec::Start).await?)?;
@@ -102,6 +106,18 @@ impl Marks {
         };
         let stop = if exit_at_end { Some(asked.map_or(end, |asked| asked.min(end))) } else { asked };
         Course { partition, start, stop }
+    }
+
+    /// Whether reading stops at the end, although the range would include later records.
+    fn is_limited_by_end(self, range: OffsetRange, exit_at_end: bool) -> bool {
+        let stop = match (range.to, self.stop) {
+            (None, _) => return exit_at_end,
+            (Some(Until::End), _) | (Some(Until::Time(_)), None) => return true,
+            (Some(Until::At(stop)), _) | (Some(Until::Time(_)), Some(stop)) => stop,
+        };
+
+        // Without `-e`, the command waits for a later offset.
+        exit_at_end && Some(stop) > self.end
     }
 
     /// If the start lies after the end: the start and the end. Only known if the end was looked up.
@@ -167,5 +183,24 @@ mod tests {
             assert_eq!(MARKS.beyond(course), beyond, "{range}");
         }
         assert_eq!(course(Marks { stop: None, ..MARKS }, "@5:@6", false), (Start::TimestampMs(5), Some(100)));
+    }
+
+    #[test]
+    fn only_a_range_that_reaches_beyond_the_end_is_limited_by_it() {
+        for (range, stop, exit_at_end, expected) in [
+            ("-5", None, false, false),
+            ("-5", None, true, true),
+            ("start:end", None, false, true),
+            ("0:100", None, true, false),
+            ("0:101", None, true, true),
+            ("0:101", None, false, false),
+            ("@5:@6", None, false, true),
+            ("@5:@6", Some(100), true, false),
+            ("@5:@6", Some(101), true, true),
+            ("@5:@6", Some(101), false, false),
+        ] {
+            let is_limited = Marks { stop, ..MARKS }.is_limited_by_end(range.parse().unwrap(), exit_at_end);
+            assert_eq!(is_limited, expected, "{range} {stop:?} {exit_at_end}");
+        }
     }
 }

@@ -41,6 +41,16 @@ pub(crate) struct OffsetRange {
     pub(crate) to: Option<Until>,
 }
 
+impl OffsetRange {
+    /// Whether both limits are times, and the second is the earlier one.
+    pub(crate) fn has_swapped_times(self, now_ms: i64) -> bool {
+        match (self.from, self.to) {
+            (Begin::Time(from), Some(Until::Time(to))) => to.resolve(now_ms) < from.resolve(now_ms),
+            _ => false,
+        }
+    }
+}
+
 impl FromStr for OffsetRange {
     type Err = String;
 

@@ -150,6 +150,23 @@ fn decoded_json_is_encoded_again_and_an_empty_value_is_not_skipped() {
 }
 
 #[test]
+fn a_range_with_swapped_times_causes_a_warning() {
+    let broker = Fixture::new().topic("t").broker();
+
+    for (range, warns) in [("@-1h:@-2h", true), ("@-2h:@-1h", false), ("@-1h:@-1h", false)] {
+        let output = broker.run(format!("consume t -o {range}"));
+        assert_eq!((output.code, output.stderr.contains("ends before it begins")), (0, warns), "{output:?}");
+    }
+}
+
+#[test]
+fn text_in_place_of_a_number_is_quoted_in_the_error() {
+    let broker = Fixture::new().topic("t").broker();
+    let error = broker.input("noon {}\n").fails(("produce t -f", [r"%d %v\n"]), 1);
+    assert!(error.contains("input line 1: expected a digit but found \"n\""), "{error}");
+}
+
+#[test]
 fn each_offset_reads_its_range() {
     let broker = Fixture::new().topic("t").broker();
     broker.input("1000 a\n2000 b\n3000 c\n4000 d\n5000 e\n").ok(("produce t -f", [r"%d %v\n"]));

@@ -165,10 +165,12 @@ async fn consume_warns_when_it_stops_at_an_open_transaction() {
         assert_eq!(output.code, 0, "{}", output.stderr);
         output.stderr.contains("open transaction in out:0,")
     };
-    for flags in ["-e", "-e --quiet", "-o start:end", "-e -g g"] {
+    for flags in ["-e", "-e --quiet", "-o start:end", "-e -g g", "-o @-1h:@2100-01-01", "-e -o 0:1"] {
         assert!(warns(flags), "{flags}");
     }
-    assert!(!warns("-e --isolation uncommitted"));
+    for flags in ["-e --isolation uncommitted", "-o @-2h:@-1h", "-e -o 0:0"] {
+        assert!(!warns(flags), "{flags}");
+    }
 
     producer.commit().await.unwrap();
     setup.completed().await;
