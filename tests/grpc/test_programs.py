@@ -226,6 +226,10 @@ def test_the_programs_print_what_the_guide_shows(project: Project, broker: Broke
 def test_the_programs_work_on_a_secured_cluster(project: Project, secured: Broker, tmp_path: Path) -> None:
     assert_output_as_in_the_guide(project, secured, login(tmp_path))
 
+    # The command line still works in that shell. A directory without the cluster key makes it log in as the user.
+    (tmp_path / "elsewhere").mkdir()
+    assert "shipments" in shell(login(tmp_path) + "caudal topic list", tmp_path / "elsewhere", secured.address)
+
     for name in ("publish", "consume", "work"):
         with project.start(name, secured.address, login(tmp_path) + "CAUDAL_PASSWORD=wrong") as program:
             assert program.exit_code() == 1

@@ -46,7 +46,13 @@ impl Texts {
             return Err(invalid("the profile no longer has a CA or credentials"));
         }
         if let Some((a, b)) = EITHER.iter().find(|(a, b)| has(a) && has(b)) {
-            return Err(invalid(format!("both `{}` and `{}` are set: keep one", a.name(), b.name())));
+            return Err(invalid(format!(
+                "both `{}` and `{}` are set: keep one (their environment variables are CAUDAL_{} and CAUDAL_{})",
+                a.name(),
+                b.name(),
+                a.name().to_uppercase(),
+                b.name().to_uppercase()
+            )));
         }
         if let Some((key, others)) = NEEDS.iter().find(|(key, others)| has(key) && !others.iter().any(has)) {
             let others: Vec<&str> = others.iter().map(|other| other.name()).collect();

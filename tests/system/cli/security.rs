@@ -129,6 +129,8 @@ fn a_saved_admin_needs_no_key_and_others_are_told_what_they_lack() {
     bob.env("CAUDAL_AUTHORITY", "system").env("SSL_CERT_FILE", "ca.pem").ok("user list");
 
     refused(&host, "topic list", "TLS");
+    let both = "CAUDAL_AUTHORITY and CAUDAL_AUTHORITY_FILE";
+    refused(&bob.env("CAUDAL_AUTHORITY_FILE", "ca.pem"), "topic list", both);
     refused(&host.env("CAUDAL_AUTHORITY", &authority), "topic list -v", "NOT_AUTHENTICATED");
     refused(&bob.env("CAUDAL_PASSWORD", "wrong"), "topic list", "cannot log in as \"bob\"");
     refused(&host.env("CAUDAL_USER", "bob"), "topic list", "`user` is set without `password`");
