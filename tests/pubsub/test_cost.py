@@ -3,8 +3,10 @@
 import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import grpc
+from google.api_core.exceptions import AlreadyExists
 from google.pubsub_v1 import PublisherClient, SubscriberClient
 
 from tests.pubsub.servers import running
@@ -21,8 +23,15 @@ def connect(broker):
 def subscribe(subscriber, numbers, **fields):
     """Each subscription selects the messages for its number."""
     requests = [{"name": f"projects/shop/subscriptions/s{number:05}", "topic": TOPIC, "filter": f'attributes.to = "{number}"', **fields} for number in numbers]
+
+    def create(request):
+        # The client retries after UNAVAILABLE, which a busy broker can return for a request that has taken effect.
+        with suppress(AlreadyExists):
+            subscriber.create_subscription(request)
+        return request["name"]
+
     with ThreadPoolExecutor(32) as pool:
-        return [created.name for created in pool.map(subscriber.create_subscription, requests)]
+        return list(pool.map(create, requests))
 
 
 def bytes_between(brokers):
