@@ -112,7 +112,8 @@ impl Agreement {
                 let Some(probe) = host.broker.as_ref().and_then(|broker| broker.probe(partition)) else {
                     continue;
                 };
-                if probe.leads {
+                // A lone broker elects itself before its term is durable. If it crashes then, a recovery may use that term again.
+                if probe.ready || (probe.leads && hosts.len() > 1) {
                     let leader = self.led.entry((partition, probe.term)).or_insert(probe.replica.0);
                     if *leader != probe.replica.0 {
                         return Err(format!(
