@@ -177,7 +177,8 @@ impl Shard {
             if !self.repairs.running.contains_key(&partition) && !self.repairs.is_reopening(&partition) {
                 self.look_at_failure(now, partition);
             }
-            if self.is_deadlocked(partition) {
+            // Without a running repair, the first commit and the repair may wait for each other.
+            if !self.repairs.running.contains_key(&partition) && self.is_blocked_leader(partition) {
                 mark!("quarantine: damage keeps a new leader from committing");
                 self.begin_quarantine(now, partition);
             }
@@ -185,12 +186,11 @@ impl Shard {
         }
     }
 
-    /// Whether a new leader needs a repair for its first commit, and that commit for the repair.
-    fn is_deadlocked(&self, partition: PartitionId) -> bool {
+    /// Whether a new leader needs a repair for its first commit, and can leave Raft for it.
+    fn is_blocked_leader(&self, partition: PartitionId) -> bool {
         let Some(open) = self.logs.get(&partition) else { return false };
         open.log.is_damaged()
             && open.meta.can_be_quarantined(partition)
-            && !self.repairs.running.contains_key(&partition)
             && self.node.is_blocked_by_damage(partition)
     }
 

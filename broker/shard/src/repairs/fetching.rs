@@ -226,6 +226,12 @@ impl Shard {
         if is_any_silent && self.ticks < fetch.began + REPAIR_ANSWER_TICKS {
             return self.repeat_pass(partition, repair, fetch);
         }
+        // Such a leader serves nothing, and prevents a recovery. A peer that keeps reconnecting ends every pause of its repair.
+        if self.is_blocked_leader(partition) {
+            mark!("quarantine: a new leader waits for a repair");
+            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.begin_quarantine(now, partition);
+        }
         if verdict != Verdict::Replace && (fetch.misses_a_peer(peers) || !is_quarantined) {
             self.tell_unavailable(partition, &repair.stretch);
         }

@@ -74,6 +74,36 @@ fn a_recovery_keeps_the_records_that_only_another_running_replica_has() {
 }
 
 #[test]
+fn a_new_leader_whose_repair_keeps_waiting_does_not_prevent_a_recovery() {
+    let mut scene = Scene::new();
+    let [damaged, lost, behind] = scene.hosts;
+    scene.kill(behind);
+    let segments = scene.fill_segments(1);
+    scene.stop(damaged);
+    scene.kill(lost);
+    let home = paths::partition_home(Path::new("/data"), scene.partition);
+    scene.world.hosts[lost].fs.remove_dir_all(&home).expect("a log");
+
+    // The damage appears after the start, so this replica wins the election. It cannot commit without the one that is behind.
+    scene.world.start(damaged);
+    scene.world.pulses(5);
+    scene.flip_bit(damaged, 1);
+    scene.world.start(behind);
+    scene.world.start(lost);
+
+    // The lost replica never says whether it has the entry, and each new connection ends the pause of the repair.
+    for _ in 0..60 {
+        scene.world.pulses(10);
+        scene.world.reconnect();
+    }
+
+    scene.recover().expect("a recovery");
+    let receipts = segments.concat();
+    assert_eq!(scene.readable_on_leader(&receipts), offsets(&segments)[1..]);
+    scene.write(1);
+}
+
+#[test]
 fn a_log_that_has_lost_its_end_is_repaired_for_a_recovery_too() {
     let (mut scene, segments) = stage(|scene| {
         scene.shorten_segment(scene.hosts[0], 5, 200_000);
