@@ -352,6 +352,7 @@ fn assemble(
     let damage = damaged_offsets(&holes, start.log_start);
     let ranges = damage.ranges().to_vec();
     let mut terms = [&fold.terms[..], &active.contents.terms].concat();
+    add_snapshot_term(&mut terms, &holes, meta);
     let tip = active.contents.tip;
     let producers = active.contents.producers.batches();
     let segments = Segments { sealed: fold.sealed, active: active.live.clone(), log_start: start.log_start };
@@ -423,6 +424,23 @@ fn damaged_offsets(holes: &[Hole], log_start: Offset) -> Damage {
     holes.iter().filter_map(Hole::offsets).for_each(|range| damage.mark(range));
     damage.forget_before(log_start);
     damage
+}
+
+/// The entries of a hole are assumed to have the term before it. If a snapshot ends in the hole, it has the true term of that entry.
+/// Raft needs it: with a wrong one, this replica and the others would reject each other's appends for ever.
+fn add_snapshot_term(terms: &mut Vec<(Index, Term)>, holes: &[Hole], meta: &PartitionMeta) {
+    let index = Index(meta.snapshot_index);
+    let term = Term(meta.snapshot_term);
+    if !holes.iter().any(|hole| (hole.first_index..=hole.last_index).contains(&index)) {
+        return;
+    }
+
+    let at = terms.partition_point(|(first, _)| *first <= index);
+    let assumed = terms[..at].last().map_or(Term(meta.prev_term), |(_, term)| *term);
+    if assumed < term {
+        terms.insert(at, (index, term));
+        terms.dedup_by_key(|(_, term)| *term);
+    }
 }
 
 /// The segment after the newest one. If its first frame was torn or truncated, remains of others may follow.

@@ -172,6 +172,29 @@ fn index_files_are_caches() {
 }
 
 #[test]
+fn a_snapshot_that_ends_in_a_hole_gives_the_term_of_its_last_entry() {
+    let mut rig = Rig::new(BIG);
+    let mut script = Script::start();
+    let mut entries = vec![script.command("first"), script.command("second")];
+    script.term = 9;
+    entries.extend([script.noop(), script.command("in the snapshot"), script.command("after it")]);
+    rig.append(&entries);
+    rig.mark();
+
+    // The first two entries of the new term are destroyed.
+    for (position, _) in &rig.frames(1)[2..4] {
+        rig.damage(1, *position, |bytes| bytes[..8].fill(0xff));
+    }
+    rig.remove_indexes();
+    assert_eq!(rig.open_log().terms, [(Index(11), Term(6)), (Index(15), Term(9))]);
+
+    let meta = PartitionMeta { snapshot_index: 14, snapshot_term: 9, ..rig.meta() };
+    let recovered = Log::open(rig.fs.clone(), rig.dir.path(), PARTITION, &meta, BIG).unwrap();
+    assert_eq!(recovered.terms, [(Index(11), Term(6)), (Index(14), Term(9))]);
+    assert_eq!(recovered.log.term_of(Index(14)), Term(9));
+}
+
+#[test]
 fn an_index_file_of_an_older_history_is_not_believed() {
     let (mut rig, entries) = crashed(SMALL, 4, 0);
     let stale = std::fs::read(paths::index_path(&rig.folder(), 1)).unwrap();
