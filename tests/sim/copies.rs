@@ -23,8 +23,8 @@ struct Batch {
     end: i64,
     /// The replicas that had an intact copy when one was last seen. Empty if a fault has destroyed all of them.
     holders: BTreeSet<ReplicaId>,
-    /// Whether all those copies were between two damaged headers.
-    is_enclosed: bool,
+    /// The holders whose copy was between two damaged headers.
+    enclosed: BTreeSet<ReplicaId>,
     /// The holders that could not tell it from an uncommitted batch: it is from an earlier term, and they had not stored its commit.
     unproven: BTreeSet<ReplicaId>,
     /// Whether a replica first reported its loss while no log had a copy.
@@ -55,9 +55,8 @@ impl Copies {
         }
         let placement = self.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
         // Guarantee 8: a sole replica cannot verify the frames between two damaged headers.
-        if batch.is_enclosed && placement.is_some_and(|it| it.replicas.len() == 1) {
-            return None;
-        }
+        let is_sole = placement.is_some_and(|it| it.replicas.len() == 1);
+        let is_verifiable = |replica: &ReplicaId| !(is_sole && batch.enclosed.contains(replica));
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
         // Guarantee 8: a repair does not store what may belong to another history.
@@ -65,6 +64,7 @@ impl Copies {
             .holders
             .difference(&self.abandoned)
             .copied()
+            .filter(is_verifiable)
             .filter(|replica| !batch.unproven.contains(replica))
             .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
@@ -131,12 +131,15 @@ impl World {
                 }
                 if found.insert(key) {
                     batch.holders.retain(|holder| copies.recovered.contains(holder));
-                    batch.is_enclosed = true;
                 }
                 if batch.is_given_up {
                     tracing::info!("replica {replica} has offset {} of {id}, which was given up", key.1);
                 }
-                batch.is_enclosed &= is_enclosed;
+                if is_enclosed {
+                    batch.enclosed.insert(replica);
+                } else {
+                    batch.enclosed.remove(&replica);
+                }
                 batch.holders.insert(replica);
 
                 if !is_committed && self.agreement.has_leader_after(id, header.term) {
