@@ -351,8 +351,7 @@ fn assemble(
     let holes = [&fold.holes[..], &active.contents.holes].concat();
     let damage = damaged_offsets(&holes, start.log_start);
     let ranges = damage.ranges().to_vec();
-    let mut terms = [&fold.terms[..], &active.contents.terms].concat();
-    add_snapshot_term(&mut terms, &holes, meta);
+    let mut terms = with_snapshot_term([&fold.terms[..], &active.contents.terms].concat(), &holes, meta);
     let tip = active.contents.tip;
     let producers = active.contents.producers.batches();
     let segments = Segments { sealed: fold.sealed, active: active.live.clone(), log_start: start.log_start };
@@ -428,11 +427,15 @@ fn damaged_offsets(holes: &[Hole], log_start: Offset) -> Damage {
 
 /// The entries of a hole are assumed to have the term before it. If a snapshot ends in the hole, it has the true term of that entry.
 /// Raft needs it: with a wrong one, this replica and the others would reject each other's appends for ever.
-fn add_snapshot_term(terms: &mut Vec<(Index, Term)>, holes: &[Hole], meta: &PartitionMeta) {
+fn with_snapshot_term(
+    mut terms: Vec<(Index, Term)>,
+    holes: &[Hole],
+    meta: &PartitionMeta,
+) -> Vec<(Index, Term)> {
     let index = Index(meta.snapshot_index);
     let term = Term(meta.snapshot_term);
     if !holes.iter().any(|hole| (hole.first_index..=hole.last_index).contains(&index)) {
-        return;
+        return terms;
     }
 
     let at = terms.partition_point(|(first, _)| *first <= index);
@@ -441,6 +444,7 @@ fn add_snapshot_term(terms: &mut Vec<(Index, Term)>, holes: &[Hole], meta: &Part
         terms.insert(at, (index, term));
         terms.dedup_by_key(|(_, term)| *term);
     }
+    terms
 }
 
 /// The segment after the newest one. If its first frame was torn or truncated, remains of others may follow.
