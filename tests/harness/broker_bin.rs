@@ -183,7 +183,7 @@ impl Broker {
         self.signal(Signal::TERM)
     }
 
-    /// Sends SIGSTOP.
+    /// Sends SIGSTOP, and waits until it has stopped.
     pub fn pause(&self) -> io::Result<()> {
         self.signal(Signal::STOP)
     }

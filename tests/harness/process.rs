@@ -6,8 +6,8 @@ use std::process::{Child, ChildStdin, Command, ExitStatus};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rustix::process::Pid;
 pub use rustix::process::Signal;
+use rustix::process::{Pid, WaitId, WaitIdOptions};
 
 use crate::wait::{self, PATIENCE};
 
@@ -114,12 +114,25 @@ impl Process {
         Lines { pipe: self.stdout.clone(), position: 0 }
     }
 
-    /// Sends a signal, unless it has exited.
+    /// Sends a signal, unless it has exited. After SIGSTOP, it waits until all threads of the process have stopped.
     pub fn signal(&self, signal: Signal) {
         // The lock keeps other threads from reaping the child, after which its id could be another process's.
         let mut child = self.child();
-        if matches!(child.try_wait(), Ok(None)) {
-            rustix::process::kill_process(Pid::from_child(&child), signal).expect("a child can be signalled");
+        if !matches!(child.try_wait(), Ok(None)) {
+            return;
+        }
+        let pid = Pid::from_child(&child);
+        rustix::process::kill_process(pid, signal).expect("a child can be signalled");
+
+        // The kernel gives the signal to one thread. Until that one gets a core, the others still serve requests.
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED
+                | WaitIdOptions::EXITED
+                | WaitIdOptions::NOHANG
+                | WaitIdOptions::NOWAIT;
+            wait::until(&format!("{} stops", self.description), || {
+                Ok(rustix::process::waitid(WaitId::Pid(pid), options)?.ok_or("it is running")?)
+            });
         }
     }
 
