@@ -50,6 +50,8 @@ pub(crate) struct Host {
     pub(crate) replaced: bool,
     /// Something happened to its control partition while it was down.
     pub(crate) control_ruined: bool,
+    /// Its meta log was truncated, and has lost its reserved space until the next start.
+    pub(crate) is_meta_log_truncated: bool,
 }
 
 impl Host {
@@ -72,6 +74,7 @@ impl Host {
             time: None,
             replaced: false,
             control_ruined: false,
+            is_meta_log_truncated: false,
         }
     }
 }
@@ -107,6 +110,11 @@ impl World {
         let Some(identity) = self.hosts[at].identity.clone().filter(|_| !self.hosts[at].gone) else { return };
         let _span = tracing::info_span!("host", at).entered();
         tracing::info!("the broker starts");
+        // A real broker would block in a write until the operator frees space, which a simulated one cannot do.
+        if self.hosts[at].is_meta_log_truncated {
+            self.hosts[at].fs.set_quota(None);
+        }
+
         for _ in 0..20 {
             let fs = Arc::clone(&self.hosts[at].fs) as Arc<dyn Fs>;
             let seed = self.seed.wrapping_add(at as u64 * 7919);
@@ -142,6 +150,7 @@ impl World {
                     }
                     self.begin_time(at, &broker.newest_dates);
                     self.hosts[at].replaced = false;
+                    self.hosts[at].is_meta_log_truncated = false;
                     self.hosts[at].broker = Some(broker);
                     self.hosts[at].lives += 1;
                     self.meet(at);

@@ -190,6 +190,7 @@ impl World {
         tracing::info!("damage: the meta log of host {at}, kind {kind}");
         // A meta log is not made anew on a full disk.
         fs.set_quota(None);
+        self.hosts[at].is_meta_log_truncated |= kind == 1;
         for path in [1, 2].map(|sequence| paths::meta_path(root(), sequence)) {
             if kind == 0 {
                 fs.remove_file(&path)?;
