@@ -27,23 +27,41 @@ impl Replica {
 
     /// Checks that this log is the same as the leader's. If both have the same index and term somewhere, all entries up to
     /// there must be the same. If not, one log has something that was never agreed on, and no replica may build on it.
+    /// Both must also have the same term for the last entry that is committed here.
     ///
     /// # Errors
     /// The logs differ: the reason as text.
     pub(super) fn compare(&self, message: &Message, prev: Option<u32>) -> Result<(), String> {
         let is_append = message.get_msg_type() == MessageType::MsgAppend;
-        let Some(theirs) = prev.filter(|_| is_append && message.term >= self.raw().raft.term) else {
+        if !is_append || message.term < self.raw().raft.term {
+            return Ok(());
+        }
+        let Some(difference) = self.other_chain(message, prev).or_else(|| self.other_committed_term(message))
+        else {
             return Ok(());
         };
-        let (index, term) = (Index(message.index), Term(message.log_term));
-        match self.raw().store().chain(index, term) {
-            Some(ours) if ours != theirs => Err(format!(
-                "the log differs from its leader's: entry {index} of term {term} has the chain value {ours:#010x} here and \
-                 {theirs:#010x} at replica {}; replace this replica by another one",
-                message.from
-            )),
-            _ => Ok(()),
+        Err(format!(
+            "the log differs from its leader's: {difference} at replica {}; replace this replica by another one",
+            message.from
+        ))
+    }
+
+    fn other_chain(&self, append: &Message, prev: Option<u32>) -> Option<String> {
+        let (index, term) = (Index(append.index), Term(append.log_term));
+        let theirs = prev?;
+        let ours = self.raw().store().chain(index, term).filter(|ours| *ours != theirs)?;
+        Some(format!("entry {index} of term {term} has the chain value {ours:#010x} here and {theirs:#010x}"))
+    }
+
+    /// A loss entry can have another term than the entry that it replaces. Raft never truncates a committed entry, so it would
+    /// reject this append, and the leader would send it again for ever.
+    fn other_committed_term(&self, append: &Message) -> Option<String> {
+        let log = &self.raw().raft.raft_log;
+        if append.index != log.committed {
+            return None;
         }
+        let ours = log.term(append.index).ok().filter(|ours| *ours != append.log_term)?;
+        Some(format!("the committed entry {} has the term {ours} here and {}", append.index, append.log_term))
     }
 }
 

@@ -6,14 +6,14 @@ use caudal_broker::log::Kind;
 use super::scene::{Part, Scene};
 use super::*;
 
-/// Destroys two consecutive entries on two running brokers, and then starts those and the one that lags.
+/// Destroys two consecutive entries on two running brokers, and then starts those, and the one that lags if it is down.
 fn destroy_two_entries(scene: &mut Scene, first: Index, lagging: usize) {
     for at in scene.hosts.into_iter().filter(|at| *at != lagging) {
         scene.kill(at);
         scene.damage(at, first, Part::Header);
         scene.damage(at, first.next(), Part::Header);
     }
-    scene.hosts.into_iter().for_each(|at| scene.world.start(at));
+    scene.hosts.into_iter().for_each(|at| scene.world.start_if_down(at));
     scene.world.pulses(250);
 }
 
@@ -140,4 +140,38 @@ fn loss_entries_with_a_lower_term_do_not_hide_the_intact_entries_after_them() {
     scene.world.pulses(250);
     assert_eq!(kind_of(&scene, running, noop), Some(Kind::Loss));
     assert!(scene.has(running, &receipts[1]));
+}
+
+/// Raft cannot truncate the follower's committed entry, and the uncommitted one after it prevents a repair.
+#[test]
+fn a_follower_whose_committed_entry_is_lost_with_another_term_is_closed_instead_of_lagging_for_ever() {
+    let mut scene = Scene::new();
+    let [_, leader, lagging] = scene.hosts;
+    let noop = scene.write_old(1)[0].index.next();
+    scene.world.elect(leader, scene.partition);
+    scene.world.pulses(30);
+
+    // It receives the first of three batches, but not its commit.
+    let replica = scene.replica(lagging).0;
+    scene.world.network.drops = Box::new(move |letter| match letter {
+        Letter::Message(message) => message.to == replica && message.commit > noop.0,
+        Letter::Beat(beat) => beat.to == replica && beat.commit > noop.0,
+        _ => false,
+    });
+    scene.write_old(3);
+    let probe = scene.world.probe(lagging, scene.partition).expect("a replica");
+    assert_eq!((probe.commit, probe.last), (noop, noop.next()));
+
+    scene.damage(lagging, noop, Part::Header);
+    scene.damage(lagging, noop.next(), Part::Header);
+    destroy_two_entries(&mut scene, noop, lagging);
+    assert_eq!(kind_of(&scene, leader, noop), Some(Kind::Loss));
+    scene.world.network.drops = Box::new(|_| false);
+    scene.world.pulses(100);
+
+    let reports = std::mem::take(&mut scene.world.wrong);
+    assert_eq!(reports.len(), 1, "{reports:?}");
+    assert!(reports[0].starts_with(&format!("broker {lagging} closes")), "{reports:?}");
+    assert!(reports[0].contains(&format!("the committed entry {noop} has the term")), "{reports:?}");
+    scene.write(1);
 }

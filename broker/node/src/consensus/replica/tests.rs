@@ -287,11 +287,16 @@ fn a_follower_whose_log_differs_stops_before_it_takes_an_entry() {
     replica.step(lied(|message| message.prev = None)).unwrap();
     replica.step(lied(|message| message.term -= 1)).unwrap();
     replica.step(lied(|message| message.index += 40)).unwrap();
-    replica.step(lied(|message| message.log_term -= 1)).unwrap();
     replica.step(lied(|message| message.r#type = MessageType::MsgHeartbeat as i32)).unwrap();
     assert_eq!(replica.last_index(), before);
     let why = replica.step(lied(|_| {})).unwrap_err();
     assert!(why.contains("differs from its leader's") && why.contains("entry 14 of term"), "{why}");
+
+    // Raft could never replace the last committed entry. It does not compare the terms of earlier ones.
+    let why = replica.step(lied(|message| message.log_term -= 1)).unwrap_err();
+    assert!(why.contains("the committed entry 14 has the term"), "{why}");
+    replica.step(lied(|message| (message.index, message.log_term) = (13, message.log_term - 1))).unwrap();
+    assert_eq!(replica.last_index(), before);
 }
 
 #[test]
