@@ -20,6 +20,7 @@ use crate::faults::stored_log::{StoredLog, readable_bytes};
 use crate::hosts::node;
 use crate::replies::{Slot, Waiting};
 use crate::rot::segments;
+use crate::runner::healing::has_converged_without;
 use crate::world::{World, record_partitions};
 
 /// The words by which a report names a remedy.
@@ -245,8 +246,11 @@ impl World {
     /// The runbooks "Records are corrupt" and "Recover a partition that lost its quorum". The scrub has run before.
     fn end_outage(&mut self, id: PartitionId) {
         let leader = self.ready_leader(id);
-        let commits =
-            leader.and_then(|at| self.probe(at, id)).is_some_and(|probe| probe.commit == probe.last);
+        let commits = match self.operator.lost_host {
+            // An idle leader has committed everything even if its next write would wait for a follower.
+            Some(lost) => has_converged_without(self, lost, id),
+            None => leader.and_then(|at| self.probe(at, id)).is_some_and(|probe| probe.commit == probe.last),
+        };
         let seconds = self.operator.outages.entry(id).or_default();
         *seconds = if commits { 0 } else { *seconds + 1 };
         // Some operators act before the repairs have had their time, but none before the disks have space.

@@ -116,7 +116,7 @@ pub(super) fn require_progress_of_majority(cluster: &mut dyn Healing) {
 }
 
 /// Whether the other replicas have a leader that has committed its whole log, and they all have that log.
-pub(super) fn has_converged_without(world: &World, broken: usize, id: PartitionId) -> bool {
+pub(crate) fn has_converged_without(world: &World, broken: usize, id: PartitionId) -> bool {
     let others = (0..world.hosts.len()).filter(|at| *at != broken);
     let probes: Vec<_> = others.filter_map(|at| world.probe(at, id)).collect();
     let Some(leader) = probes.iter().find(|probe| probe.ready && probe.commit == probe.last) else {
