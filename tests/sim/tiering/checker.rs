@@ -10,7 +10,7 @@ use caudal_broker_tiered::{Name, Objects};
 use caudal_proto::batch::Header;
 
 use super::bucket::Bucket;
-use super::losses::Losses;
+use super::losses::{Harm, Loss, Losses};
 use crate::world::{PARTITIONS, World, partition_id};
 
 #[derive(Default)]
@@ -82,10 +82,13 @@ impl Checker {
             // After an adoption, the earlier records are read only from the bucket, although their files stay.
             let readers = (0..world.hosts.len()).filter_map(|at| world.reader_at(at, id));
             let mut readers = readers.filter(|it| it.head().is_none_or(|head| head.adopted_end <= first));
-            if bucket.is_faulty
-                && readers
-                    .any(|it| it.local_start() > first.max(it.log_start()) && it.log_start() < lost.link.end)
-            {
+            // The object may end with skipped offsets, so the log start can be inside it when all its records are trimmed.
+            let has_deleted = |reader: Reader| {
+                let from = first.max(reader.log_start());
+                let to = reader.local_start().min(lost.link.end);
+                from < to && history.batches.range(from.0..to.0).next().is_some()
+            };
+            if bucket.is_faulty && readers.any(has_deleted) {
                 return Err(format!("a replica of {id} has deleted records of the lost object {lost:?}"));
             }
         }
@@ -127,11 +130,18 @@ impl History {
     /// The oldest object that readers need, and that is deleted or damaged.
     fn first_loss(&self, id: PartitionId, bucket: &Bucket, losses: &Losses) -> Option<(Offset, Head)> {
         let newest = self.heads.values().last()?;
-        losses.open(bucket, id).find(|(_, head)| {
+        let is_needed = |(first, loss): &(Offset, &Loss)| {
+            let head = loss.head;
             let is_committed =
                 self.heads.get(&head.link.object.rank()).is_some_and(|it| it.link == head.link);
-            is_committed && (head.link.end > newest.log_start || head.link == newest.link)
-        })
+            // An object that ends with skipped offsets outlasts its records. Then readers need only its header.
+            let from = newest.log_start.max(*first).min(head.link.end);
+            let has_records = self.batches.range(from.0..head.link.end.0).next().is_some();
+            is_committed
+                && (head.link.end > newest.log_start || head.link == newest.link)
+                && (has_records || loss.harm != Harm::FlipInBlock)
+        };
+        losses.open(bucket, id).find(is_needed).map(|(first, loss)| (first, loss.head))
     }
 
     fn learn(&mut self, reader: &Reader, committed: Offset) {

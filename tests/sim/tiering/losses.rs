@@ -9,7 +9,7 @@ use caudal_broker_tiered::{Name, Objects, Store};
 use super::bucket::Bucket;
 use crate::rng::Rng;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Harm {
     Delete,
     FlipInHeader,
@@ -22,6 +22,7 @@ pub(super) const HARMS: [Harm; 3] = [Harm::Delete, Harm::FlipInHeader, Harm::Fli
 pub(super) struct Loss {
     partition: PartitionId,
     pub(super) head: Head,
+    pub(super) harm: Harm,
     path: String,
     bytes: Bytes,
 }
@@ -41,7 +42,7 @@ impl Loss {
             Harm::FlipInBlock => flipped(bytes.len() - 1),
         };
         bucket.apply(path.clone(), after);
-        Loss { partition, head, path, bytes }
+        Loss { partition, head, harm, path, bytes }
     }
 
     pub(super) fn is_restored(&self, bucket: &Bucket) -> bool {
@@ -76,8 +77,8 @@ impl Losses {
     }
 
     /// The objects of a partition that are not restored, each with its first offset, in the order of their loss.
-    pub(super) fn open(&self, bucket: &Bucket, id: PartitionId) -> impl Iterator<Item = (Offset, Head)> {
+    pub(super) fn open(&self, bucket: &Bucket, id: PartitionId) -> impl Iterator<Item = (Offset, &Loss)> {
         let open = self.all.iter().filter(move |(_, loss)| loss.partition == id && !loss.is_restored(bucket));
-        open.map(|(first, loss)| (*first, loss.head))
+        open.map(|(first, loss)| (*first, loss))
     }
 }
