@@ -9,6 +9,7 @@ use std::sync::Arc;
 use caudal_broker::ids::{PartitionId, ReplicaId, Term};
 use caudal_broker::log::OffsetRange;
 use caudal_broker::state::Catalog;
+use caudal_broker_base::marks;
 use caudal_harness::history::Event;
 
 use crate::faults::stored_log::{IntactFrame, intact_batches};
@@ -36,6 +37,10 @@ pub(crate) struct Copies {
     batches: BTreeMap<BatchId, Batch>,
     /// The batches whose last copy a fault has destroyed, until a replica reports their loss.
     unreported: BTreeSet<BatchId>,
+    /// Those of them that no log had when a repair decided on loss entries. It reports them only after it has finished.
+    doomed: BTreeSet<BatchId>,
+    /// How many such decisions have been noted.
+    decisions: u64,
     /// The replicas that were reachable when their partition was recovered.
     recovered: BTreeSet<ReplicaId>,
     /// The replicas that were on stopped brokers when an operator began a recovery.
@@ -184,7 +189,21 @@ impl World {
         copies.of_partition(id).any(|(_, batch)| copies.keeper(id, batch).is_none())
     }
 
-    /// Notes the destroyed batches that no log has when a replica first reports their loss.
+    /// Guarantee 8: a restart may correct a copy that a repair has just given up.
+    fn note_doomed(&mut self) {
+        let decisions = marks::times_reached("repair: loss entries replace entries that no replica has");
+        let Some(copies) = self.copies.as_ref().filter(|copies| copies.decisions != decisions) else {
+            return;
+        };
+        let doomed: Vec<_> =
+            copies.unreported.iter().copied().filter(|key| !self.is_in_a_log(*key)).collect();
+
+        let Some(copies) = &mut self.copies else { return };
+        copies.decisions = decisions;
+        copies.doomed.extend(doomed);
+    }
+
+    /// Notes the destroyed batches that no log has when a replica first reports their loss, or had when it decided on that.
     fn note_given_up(&mut self) {
         let Some(copies) = &self.copies else { return };
         let mut reported = Vec::new();
@@ -200,7 +219,7 @@ impl World {
         let Some(copies) = &mut self.copies else { return };
         for (key, is_in_a_log) in reported {
             copies.unreported.remove(&key);
-            if !is_in_a_log {
+            if copies.doomed.remove(&key) || !is_in_a_log {
                 tracing::info!("offset {} of {} is given up while no log has a copy", key.1, key.0);
                 copies.batches.get_mut(&key).expect("it was found before").is_given_up = true;
             }
@@ -218,6 +237,7 @@ impl World {
     /// No leader may tell a reader to skip a record that has a copy.
     pub(crate) fn check_reported_losses(&mut self) {
         self.follow_catalog();
+        self.note_doomed();
         self.note_given_up();
         let mut violations = Vec::new();
         for &id in self.rotten.keys() {
