@@ -53,43 +53,54 @@ pub fn log_start(
 /// Segments whose last date lies in the future. The clock was wrong when one of their entries was appended. Dates never
 /// decrease in a log, so all later entries got the same date. The age of such a segment is counted from when this process saw
 /// it.
+///
+/// That age is measured with the monotonic clock. A date would be wrong if this broker's time was behind when it saw the segment.
 #[derive(Debug, Default)]
-pub(super) struct FutureDated(BTreeMap<u64, SegmentGrowth>);
+pub(super) struct FutureDated {
+    segments: BTreeMap<u64, SegmentGrowth>,
+    /// The date at which the monotonic clock began, by the time of the last update.
+    origin_ms: i64,
+}
 
 #[derive(Debug)]
 struct SegmentGrowth {
     last_index: Index,
     /// When this process first saw the segment.
-    first_ms: i64,
+    first_mono_ms: u64,
     /// When it last saw that the segment had grown.
-    grown_ms: i64,
+    grown_mono_ms: u64,
 }
 
 impl FutureDated {
     /// Updates the list from all segments of a log. Must be called every few seconds.
-    pub(super) fn look(&mut self, segments: &[SegmentFacts], now_ms: i64) {
-        let mut before = std::mem::take(&mut self.0);
+    pub(super) fn look(&mut self, segments: &[SegmentFacts], now: &Now) {
+        self.origin_ms = now.wall_ms.saturating_sub_unsigned(now.mono_ms);
+
+        let mut before = std::mem::take(&mut self.segments);
         for SegmentFacts { sequence, last_index, last_append_time, .. } in segments {
-            if *last_append_time > now_ms {
-                let new = || SegmentGrowth { last_index: *last_index, first_ms: now_ms, grown_ms: now_ms };
-                let mut seen = before.remove(sequence).unwrap_or_else(new);
+            if *last_append_time > now.wall_ms {
+                let mut seen = before.remove(sequence).unwrap_or(SegmentGrowth {
+                    last_index: *last_index,
+                    first_mono_ms: now.mono_ms,
+                    grown_mono_ms: now.mono_ms,
+                });
                 if seen.last_index != *last_index {
-                    (seen.last_index, seen.grown_ms) = (*last_index, now_ms);
+                    (seen.last_index, seen.grown_mono_ms) = (*last_index, now.mono_ms);
                 }
-                self.0.insert(*sequence, seen);
+                self.segments.insert(*sequence, seen);
             }
         }
     }
 
     /// When this process first saw the segment; `None` if its date is not in the future.
     pub(super) fn since(&self, sequence: u64) -> Option<i64> {
-        self.0.get(&sequence).map(|seen| seen.first_ms)
+        self.segments.get(&sequence).map(|seen| self.origin_ms.saturating_add_unsigned(seen.first_mono_ms))
     }
 
     /// Replaces a date in the future by one from which the segment's age can be counted.
     pub(super) fn date(&self, segment: &mut SegmentFacts) {
-        if let Some(seen) = self.0.get(&segment.sequence) {
-            segment.last_append_time = seen.grown_ms;
+        if let Some(seen) = self.segments.get(&segment.sequence) {
+            segment.last_append_time = self.origin_ms.saturating_add_unsigned(seen.grown_mono_ms);
         }
     }
 }
@@ -177,10 +188,10 @@ mod tests {
     #[test]
     fn segments_from_the_future_are_as_old_as_the_time_for_which_they_were_seen() {
         let mut future_dated = FutureDated::default();
-        let mut look = |now_ms, grown: u64| {
+        let mut look = |now_ms: i64, grown: u64| {
             let mut segments = segments();
             segments[3].last_index.0 += grown;
-            future_dated.look(&segments, now_ms);
+            future_dated.look(&segments, &Now::at(now_ms, now_ms.cast_unsigned()));
             segments.iter_mut().for_each(|segment| future_dated.date(segment));
             (
                 segments.iter().map(|segment| segment.last_append_time).collect::<Vec<_>>(),
@@ -192,5 +203,22 @@ mod tests {
         assert_eq!(look(1700, 0), (vec![0, 1000, 1500, 1500], Some(1500)));
         assert_eq!(look(1800, 1), (vec![0, 1000, 1500, 1800], Some(1500)), "it has grown");
         assert_eq!(look(3500, 2), (vec![0, 1000, 2000, 3000], None), "their dates have passed");
+    }
+
+    #[test]
+    fn a_segment_that_is_still_in_the_future_does_not_age_when_a_slow_clock_is_corrected() {
+        const WEEK_MS: i64 = 7 * 86_400_000;
+        let mut future_dated = FutureDated::default();
+        let mut segments = segments();
+        segments.iter_mut().for_each(|segment| segment.last_append_time += 5000);
+        future_dated.look(&segments, &Now::at(-2 * WEEK_MS, 100));
+
+        let now = Now::at(4000, 600);
+        future_dated.look(&segments, &now);
+        segments.iter_mut().for_each(|segment| future_dated.date(segment));
+
+        let config = RetentionConfig { retention_ms: WEEK_MS, ..NEVER };
+        assert_eq!(log_start(&segments, config, Offset(0), Offset(40), &now), None);
+        assert_eq!((segments[0].last_append_time, future_dated.since(1)), (3500, Some(3500)));
     }
 }

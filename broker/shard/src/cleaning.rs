@@ -112,7 +112,7 @@ impl Shard {
             return;
         };
         if open.config.compacts {
-            open.log.roll_if_old(now.wall_ms);
+            open.log.roll_if_old(&now);
             if open.log.has_work() {
                 self.touched.insert(partition);
             }

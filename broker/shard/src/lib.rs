@@ -364,7 +364,7 @@ impl Shard {
     /// Seals the active segment if it is old, and lets the state machine apply retention.
     fn look_at_segments(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get_mut(&partition) else { return };
-        open.log.roll_if_old(now.wall_ms);
+        open.log.roll_if_old(&now);
         let segments = open.log.retained();
         open.sequence = open.log.sequence();
         self.indexing.count_again();

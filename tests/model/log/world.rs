@@ -10,6 +10,7 @@ use caudal_broker::log::{
     Disk, Entry, Fs, Job, Log, LogConfig, LogStart, MetaChange, MetaField, MetaLog, OpenError, PartitionMeta,
     ReadError, Recovered, Removals, RoomFor, Round, RoundDone, SegmentFacts, Voters,
 };
+use caudal_broker::trusted_time::Now;
 use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op, ROOT};
 use caudal_harness::seeded::Seeded;
 
@@ -336,7 +337,7 @@ impl World {
             Step::Roll => {
                 self.now_ms += 5000;
                 let now_ms = self.now_ms;
-                self.process().log.roll_if_old(now_ms);
+                self.process().log.roll_if_old(&Now::at(now_ms, now_ms.cast_unsigned()));
             }
             Step::Configure { size } => {
                 self.config.segment_bytes = 4096 + 1000 * (size + 1);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::trusted_time::Now;
 
 use super::{Log, ProducersBefore};
 use crate::contents::Contents;
@@ -66,21 +67,21 @@ impl Next {
 
 impl Log {
     /// Requests that the active segment be sealed if its first entry is older than the topic's setting. Must be called every
-    /// few seconds, because it also notes how long segments with dates after `now_ms` have existed.
-    pub fn roll_if_old(&mut self, now_ms: i64) {
+    /// few seconds, because it also notes how long segments with dates after `now` have existed.
+    pub fn roll_if_old(&mut self, now: &Now) {
         if self.is_quarantined {
             return;
         }
-        let from_the_future = self.appended.append_time > now_ms;
+        let from_the_future = self.appended.append_time > now.wall_ms;
         let segments = if from_the_future { self.written_segments() } else { Vec::new() };
-        self.future_dated.look(&segments, now_ms);
+        self.future_dated.look(&segments, now);
         let Contents { first_append_time, base, tip, .. } = self.active.contents;
         // Skipped offsets must be cleaned too: on another replica they may share a segment with records, and keep its tombstones.
         let skips = tip.next_offset > base.next_offset && self.has_clean_range();
         let first = first_append_time.or(skips.then_some(tip.append_time));
         let first = first
             .map(|first| self.future_dated.since(self.active.sequence).map_or(first, |seen| seen.min(first)));
-        if first.is_some_and(|first| now_ms.saturating_sub(first) >= self.config.segment_ms) {
+        if first.is_some_and(|first| now.wall_ms.saturating_sub(first) >= self.config.segment_ms) {
             self.roll = true;
         }
     }

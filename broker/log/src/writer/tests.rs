@@ -3,6 +3,8 @@
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 
+use caudal_broker_base::trusted_time::Now;
+
 use super::*;
 use crate::rig::{BIG, FIRST, Rig, SMALL, Script, stored};
 use crate::{Job, JobDone, MetaField, RoomFor, Round};
@@ -131,12 +133,12 @@ fn a_segment_is_sealed_by_age_also_when_nothing_more_comes() {
     let mut rig = Rig::new(LogConfig { segment_ms: 1000, ..BIG });
     rig.append(&Script::start().batches(2));
     rig.settle();
-    rig.log.roll_if_old(1011 + 999);
+    rig.log.roll_if_old(&Now::at(1011 + 999, 0));
     assert!(!rig.log.has_work());
-    rig.log.roll_if_old(1011 + 1000);
+    rig.log.roll_if_old(&Now::at(1011 + 1000, 0));
     rig.settle();
     assert_eq!(rig.log.segments_len(), 2);
-    rig.log.roll_if_old(i64::MAX);
+    rig.log.roll_if_old(&Now::at(i64::MAX, 0));
     rig.settle();
     assert_eq!(rig.log.segments_len(), 2, "an empty segment has no age");
 }
@@ -148,13 +150,13 @@ fn a_no_op_has_no_age() {
     let noop = script.noop();
     rig.append(&[noop]);
     rig.settle();
-    rig.log.roll_if_old(i64::MAX);
+    rig.log.roll_if_old(&Now::at(i64::MAX, 0));
     assert!(!rig.log.has_work());
     rig.append(&script.batches(1));
     rig.settle();
-    rig.log.roll_if_old(1012 + 999);
+    rig.log.roll_if_old(&Now::at(1012 + 999, 0));
     assert!(!rig.log.has_work());
-    rig.log.roll_if_old(1012 + 1000);
+    rig.log.roll_if_old(&Now::at(1012 + 1000, 0));
     rig.settle();
     assert_eq!(rig.log.segments_len(), 2);
 }
