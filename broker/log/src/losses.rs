@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
+
 use caudal_broker_base::ids::Offset;
 
 use crate::damage::Damage;
@@ -128,11 +130,16 @@ impl Reader {
 
     /// The offsets that loss entries replace: those that need acceptance, and the others.
     fn replaced(&self) -> (Damage, Damage) {
-        let all = self.segment_losses();
+        let mut all = self.segment_losses();
         let mut flagged = Damage::default();
         let mut others = Damage::default();
+
+        // A replica may take only the first entries of another one's range, which have no flag, and continue with its own.
+        // So a range also counts as flagged if a flagged one follows it directly.
+        all.replaced.sort_unstable_by_key(|range| Reverse(range.first));
         for range in all.replaced {
-            if all.flagged_ends.contains(&range.last.plus(1)) {
+            let end = range.last.plus(1);
+            if all.flagged_ends.contains(&end) || flagged.at(end).is_some() {
                 flagged.mark(range);
             } else {
                 others.mark(range);

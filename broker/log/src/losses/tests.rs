@@ -48,6 +48,22 @@ fn consume(rig: &Rig, visibility: Visibility) -> (Vec<i64>, i64) {
 }
 
 #[test]
+fn loss_entries_without_the_flag_need_acceptance_if_flagged_ones_continue_them() {
+    for config in [BIG, SMALL] {
+        let mut rig = Rig::new(config);
+        let mut entries = Script::start().batches(8);
+        for (at, flag) in [(1, 0), (2, 0), (3, NEEDS_ACCEPTANCE), (4, 0)] {
+            entries[at] = replaced(&entries[at], flag);
+        }
+        rig.append(&entries);
+        rig.mark();
+
+        let expected = Losses { current: vec![range(3, 11)], earlier: vec![range(12, 14)] };
+        assert_eq!(rig.log.reader().losses(), expected);
+    }
+}
+
+#[test]
 fn a_replica_derives_its_losses_from_the_entries_that_it_receives() {
     for config in [BIG, SMALL] {
         let mut rig = Rig::new(config);
