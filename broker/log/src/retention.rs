@@ -50,6 +50,18 @@ pub fn log_start(
     (start > log_start).then_some(start)
 }
 
+/// Loss entries may only repeat the date of the entry before them, which is 0 at the beginning of a log. A segment that has
+/// nothing else is kept as long as the next one, so that retention does not hide a loss before its records would have expired.
+pub(super) fn date_segments_without_records(segments: &mut [SegmentFacts]) {
+    let mut next_date = i64::MIN;
+    for segment in segments.iter_mut().rev() {
+        if segment.max_timestamp.is_none() {
+            segment.last_append_time = segment.last_append_time.max(next_date);
+        }
+        next_date = segment.last_append_time;
+    }
+}
+
 /// Segments whose last date lies in the future. The clock was wrong when one of their entries was appended. Dates never
 /// decrease in a log, so all later entries got the same date. The age of such a segment is counted from when this process saw
 /// it.

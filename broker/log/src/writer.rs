@@ -28,7 +28,7 @@ use self::small_syncs::SmallSyncs;
 use super::clean::CloseOnDrop;
 use super::gather::Gather;
 use super::reader::Reader;
-use super::retention::FutureDated;
+use super::retention::{self, FutureDated};
 use super::segment::{Active, SegmentHeader};
 use super::shared::Shared;
 use super::{
@@ -217,6 +217,9 @@ impl Log {
     pub fn segments(&self) -> Vec<SegmentFacts> {
         let mut facts = self.written_segments();
         facts.iter_mut().for_each(|segment| self.future_dated.date(segment));
+        if self.may_have_losses() {
+            retention::date_segments_without_records(&mut facts);
+        }
         facts
     }
 

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Index;
+use caudal_broker_base::trusted_time::Now;
 use caudal_proto::batch::Header;
 
 use super::*;
 use crate::frame::NEEDS_ACCEPTANCE;
 use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
-use crate::{Entry, Kind, Progress, ReadError, ReadLimit, Visibility};
+use crate::{Entry, Kind, LogConfig, Progress, ReadError, ReadLimit, Visibility};
 
 fn range(first: i64, last: i64) -> OffsetRange {
     OffsetRange { first: Offset(first), last: Offset(last) }
@@ -61,6 +62,33 @@ fn loss_entries_without_the_flag_need_acceptance_if_flagged_ones_continue_them()
         let expected = Losses { current: vec![range(3, 11)], earlier: vec![range(12, 14)] };
         assert_eq!(rig.log.reader().losses(), expected);
     }
+}
+
+#[test]
+fn a_segment_with_only_loss_entries_is_as_young_as_the_next_one() {
+    let mut rig = Rig::new(LogConfig { segment_ms: 1000, ..BIG });
+    let batches = Script::start().batches(5);
+    let end = batches[3].next_offset();
+    let mut entries = batches.clone();
+    for at in 1..4 {
+        let first = if at == 1 { batches[1].base_offset } else { end };
+        entries[at] = Entry {
+            base_offset: end,
+            append_time: batches[0].append_time,
+            payload: Bytes::copy_from_slice(&first.0.to_le_bytes()),
+            ..replaced(&batches[at], if at == 3 { NEEDS_ACCEPTANCE } else { 0 })
+        };
+    }
+    for entry in entries {
+        rig.log.roll_if_old(&Now::at(i64::MAX, 0));
+        rig.settle();
+        rig.append(&[entry]);
+        rig.settle();
+    }
+
+    let dates: Vec<_> = rig.log.segments().iter().map(|segment| segment.last_append_time).collect();
+    assert_eq!(dates, [0, 4, 4, 4, 4].map(|at| batches[at].append_time));
+    assert_eq!(rig.log.reader().losses().current, [range(3, 11)]);
 }
 
 #[test]
