@@ -306,7 +306,7 @@ impl Shard {
         };
         match &input {
             Input::Tick => self.tick(now),
-            Input::PeerUp(_) => self.try_repairs_again(),
+            Input::PeerUp(peer) => self.try_repairs_again(*peer),
             Input::Shard(message) => self.note_accepted_losses(message),
             _ => {}
         }

@@ -21,7 +21,7 @@ mod verification;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_log::{Built, Job, JobDone, Progress, Rebuild, Stretch};
 use caudal_broker_node::{LogEvent, Now, producers_of};
@@ -429,12 +429,14 @@ impl Shard {
     }
 
     /// Tries repairs again when another broker comes up: it may have what the others lack.
-    pub(super) fn try_repairs_again(&mut self) {
+    pub(super) fn try_repairs_again(&mut self, peer: NodeId) {
         let damaged = self.logs.iter().filter(|(_, open)| open.log.is_damaged());
         damaged.for_each(|(_, open)| open.log.try_repairs_again());
 
-        for (_, waits) in self.repairs.running.values_mut() {
+        for (partition, (_, waits)) in &mut self.repairs.running {
             if let Waits::Entries(fetch) = waits {
+                // A start corrects a byte of a header, so that broker may now have an entry that it has reported as damaged.
+                fetch.forget_responses(|replica| self.node.home_of(*partition, replica) == Some(peer));
                 fetch.end_pause(self.ticks);
             }
         }

@@ -42,6 +42,11 @@ impl Fetch {
         }
     }
 
+    /// These replicas count as silent until they are asked again.
+    pub(super) fn forget_responses(&mut self, is_outdated: impl Fn(ReplicaId) -> bool) {
+        self.responses.retain(|replica, _| !is_outdated(*replica));
+    }
+
     /// Whether a replica is down or has not responded.
     fn misses_a_peer(&self, peers: &RepairPeers) -> bool {
         peers.is_any_down || peers.up.iter().any(|replica| !self.responses.contains_key(replica))

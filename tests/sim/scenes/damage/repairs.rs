@@ -209,3 +209,36 @@ fn opening_the_control_log_again_deletes_no_replica_that_is_newer_than_its_snaps
     scene.world.pulses(30);
     assert_eq!(scene.world.probe(at, scene.partition).map(|probe| probe.replica), Some(replacement));
 }
+
+#[test]
+fn a_replica_that_has_restarted_is_asked_again_before_a_record_is_given_up() {
+    let mut scene = Scene::new();
+    let [slow, restarted, quarantined] = scene.hosts;
+    let receipts = scene.write_old(3);
+    let index = receipts[1].index;
+    scene.kill(quarantined);
+    scene.damage(quarantined, index, Part::Header);
+    scene.damage(slow, index, Part::Header);
+    scene.damage_one_byte(restarted, index);
+
+    // The repair has one of its two responses when the broker that sent it restarts.
+    let silent = scene.replica(slow).0;
+    scene.world.network.drops = Box::new(
+        move |letter| matches!(letter, Letter::Message(it) if it.from == silent && (it.repair.is_some() || it.wanted.is_some())),
+    );
+    scene.world.start(quarantined);
+    for _ in 0..200 {
+        if !scene.health(restarted).is_empty() {
+            break;
+        }
+        scene.world.pulses(1);
+    }
+    assert!(scene.health(restarted).contains("damaged"), "it was asked");
+    scene.world.pulses(3);
+    scene.kill(restarted);
+    scene.world.start(restarted);
+    scene.world.network.drops = Box::new(|_| false);
+
+    scene.world.pulses(250);
+    scene.assert_repaired(&receipts);
+}

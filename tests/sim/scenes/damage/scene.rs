@@ -160,6 +160,12 @@ impl Scene {
         }
     }
 
+    /// Changes one byte of an entry's header, which only a start corrects.
+    pub(super) fn damage_one_byte(&self, at: usize, index: Index) {
+        let (segment, position, _) = self.find(at, index);
+        self.world.hosts[at].fs.flip(&segment, position + 20, 1).expect("a segment");
+    }
+
     /// Leaves the remains of an interrupted write after the last entry.
     pub(super) fn tear(&self, at: usize, last: Index) {
         let (segment, position, header) = self.find(at, last);
