@@ -65,7 +65,14 @@ impl World {
             return;
         }
         let ahead_ms = WRONG_MS[self.faults.below(WRONG_MS.len() as u64) as usize];
-        self.hosts[at].ahead_ms = if self.faults.once_in(2) { ahead_ms } else { -ahead_ms };
+        let mut ahead_ms = if self.faults.once_in(2) { ahead_ms } else { -ahead_ms };
+        // The last readings of a corrected clock would confirm the same error, which makes it a majority of wrong clocks.
+        if ahead_ms == self.last_clock_error_ms {
+            ahead_ms = -ahead_ms;
+        }
+        self.last_clock_error_ms = ahead_ms;
+        self.hosts[at].ahead_ms = ahead_ms;
+
         let leads = |partition: PartitionId| self.probe(at, partition).is_some_and(|probe| probe.leads);
         self.coverage.counts.add("wrong clocks of leaders", u64::from(partitions().into_iter().any(leads)));
     }

@@ -54,6 +54,8 @@ pub(crate) struct World {
     pub(crate) operator: Operator,
     /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
+    /// How far the last wrong clock was ahead.
+    pub(crate) last_clock_error_ms: i64,
     /// A partition whose logs a scene has deleted.
     pub(crate) wiped: Option<PartitionId>,
     pub(crate) hosts: Vec<Host>,
@@ -143,6 +145,7 @@ impl World {
             copies: None,
             operator: Operator::default(),
             forgetful: None,
+            last_clock_error_ms: 0,
             wiped: None,
             hosts: (0..hosts).map(founder).collect(),
             founders: hosts,
