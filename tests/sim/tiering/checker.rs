@@ -75,18 +75,15 @@ impl Checker {
                     ));
                 }
             }
-            let Some((first, lost)) = history.first_loss(id, bucket, losses) else {
+            let Some(&(first, &Loss { head: lost, .. })) = history.losses(id, bucket, losses).first() else {
                 history.compare(id, bucket).map_err(|why| format!("{id}: {why}"))?;
                 continue;
             };
             // After an adoption, the earlier records are read only from the bucket, although their files stay.
             let readers = (0..world.hosts.len()).filter_map(|at| world.reader_at(at, id));
             let mut readers = readers.filter(|it| it.head().is_none_or(|head| head.adopted_end <= first));
-            // The object may end with skipped offsets, so the log start can be inside it when all its records are trimmed.
             let has_deleted = |reader: Reader| {
-                let from = first.max(reader.log_start());
-                let to = reader.local_start().min(lost.link.end);
-                from < to && history.batches.range(from.0..to.0).next().is_some()
+                history.has_records(first.max(reader.log_start()), reader.local_start().min(lost.link.end))
             };
             if bucket.is_faulty && readers.any(has_deleted) {
                 return Err(format!("a replica of {id} has deleted records of the lost object {lost:?}"));
@@ -95,13 +92,19 @@ impl Checker {
         Ok(())
     }
 
+    /// The oldest object that is deleted or damaged where readers need it.
     pub(super) fn first_loss(
         &self,
         id: PartitionId,
         bucket: &Bucket,
         losses: &Losses,
     ) -> Option<(Offset, Head)> {
-        self.0.get(&id)?.first_loss(id, bucket, losses)
+        let history = self.0.get(&id)?;
+        let log_start = self.newest(id)?.log_start;
+        let (first, loss) = history.losses(id, bucket, losses).into_iter().find(|(first, loss)| {
+            loss.harm != Harm::FlipInBlock || history.has_records(log_start.max(*first), loss.head.link.end)
+        })?;
+        Some((first, loss.head))
     }
 
     /// An object that no reader needs.
@@ -127,21 +130,20 @@ impl History {
         }
     }
 
-    /// The oldest object that readers need, and that is deleted or damaged.
-    fn first_loss(&self, id: PartitionId, bucket: &Bucket, losses: &Losses) -> Option<(Offset, Head)> {
-        let newest = self.heads.values().last()?;
-        let is_needed = |(first, loss): &(Offset, &Loss)| {
-            let head = loss.head;
+    /// The retained objects that are deleted or damaged, beginning with the oldest.
+    fn losses<'a>(&self, id: PartitionId, bucket: &'a Bucket, losses: &'a Losses) -> Vec<(Offset, &'a Loss)> {
+        let Some(newest) = self.heads.values().last() else { return Vec::new() };
+        let is_retained = |head: &Head| {
             let is_committed =
                 self.heads.get(&head.link.object.rank()).is_some_and(|it| it.link == head.link);
-            // An object that ends with skipped offsets outlasts its records. Then readers need only its header.
-            let from = newest.log_start.max(*first).min(head.link.end);
-            let has_records = self.batches.range(from.0..head.link.end.0).next().is_some();
-            is_committed
-                && (head.link.end > newest.log_start || head.link == newest.link)
-                && (has_records || loss.harm != Harm::FlipInBlock)
+            is_committed && (head.link.end > newest.log_start || head.link == newest.link)
         };
-        losses.open(bucket, id).find(is_needed).map(|(first, loss)| (first, loss.head))
+        losses.open(bucket, id).filter(|(_, loss)| is_retained(&loss.head)).collect()
+    }
+
+    /// An object that ends with skipped offsets can outlast its records.
+    fn has_records(&self, from: Offset, to: Offset) -> bool {
+        from < to && self.batches.range(from.0..to.0).next().is_some()
     }
 
     fn learn(&mut self, reader: &Reader, committed: Offset) {
