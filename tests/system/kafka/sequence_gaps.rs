@@ -15,7 +15,9 @@ const GAP: (ErrorCode, i64) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, -1);
 async fn make_leader(cluster: &Cluster, at: usize) -> Client {
     let nodes = [0, 1, 2].map(|next| cluster.brokers[(at + next) % 3].node().to_string());
     let reorder = format!("cluster move t:0 --to {} --yes", nodes.join(","));
-    wait::until("the replicas are reordered", || Ok(cluster.run(&reorder).success()?));
+    wait::until("the replicas are in that order", || {
+        wait::that(cluster.run(&reorder), |it| it.code == 0 || it.stderr.contains("already on these brokers"))
+    });
     wait::until("the leadership moves", || {
         cluster.run(format!("cluster transfer-leader t:0 --to {}", nodes[0]));
         wait::equal(cluster.leader("t", 0), at)
