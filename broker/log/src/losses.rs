@@ -180,7 +180,7 @@ impl Log {
         self.shared.damaged_entries().lose_all(flagged.ranges().iter().copied());
     }
 
-    /// Adds the damage that [`Log::keep_damage`] has recorded. Call it when the log has been opened.
+    /// Adds the damage that `Log::keep_damage` has recorded. Call it when the log has been opened.
     pub fn note_kept_damage(&self) {
         let mut kept = Damage::of(&self.reader().segment_losses().damaged);
         kept.forget_before(self.start.log_start);

@@ -1,6 +1,6 @@
 //! Who a caller is, and what it may do: logins, rights, quotas and the audit trail, for every listener.
 //!
-//! A listener binds a [`RequestContext`] to a [`ClientConnection`], and says what each request [`Needs`]. Finding a topic or
+//! A listener binds a [`crate::RequestContext`] to a [`ClientConnection`], and says what each request [`Needs`]. Finding a topic or
 //! calling a coordinator checks that permission (`check.rs`). Users and ACLs come from this broker's own copy of the catalog.
 //!
 //! # Invariants
