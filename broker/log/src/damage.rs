@@ -96,6 +96,14 @@ impl Damage {
         self.ranges.get(self.ranges.partition_point(|range| range.last < offset)).copied()
     }
 
+    /// The parts of the ranges from `first` to before `next`.
+    pub(super) fn between(&self, first: Offset, next: Offset) -> Vec<OffsetRange> {
+        let last = Offset(next.0 - 1);
+        let clip =
+            |range: &OffsetRange| OffsetRange { first: range.first.max(first), last: range.last.min(last) };
+        self.ranges.iter().map(clip).filter(|part| part.first <= part.last).collect()
+    }
+
     /// Forgets damage before an offset, which readers cannot see any more.
     pub(super) fn forget_before(&mut self, offset: Offset) {
         self.ranges.retain(|range| range.last >= offset);

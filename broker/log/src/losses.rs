@@ -82,7 +82,7 @@ impl Reader {
     pub fn unaccepted_damage(&self) -> Vec<OffsetRange> {
         let mut damaged = Damage::of(&self.damage());
         // The scrub also marks trimmed records, as long as their segment exists.
-        damaged.forget_before(self.log_start());
+        damaged.heal(Offset(0), self.log_start());
         damaged.without(&self.shared().damaged_entries().accepted).ranges().to_vec()
     }
 

@@ -98,18 +98,20 @@ impl Log {
         None
     }
 
-    /// Makes sure that a repair looks at each segment where damaged offsets begin, because readers wait for that. A range can
-    /// reach beyond the segment in which it was found, if the file holds frames of a later one.
+    /// Makes sure that a repair looks at each segment with damaged offsets, because readers wait for that. A range can reach
+    /// beyond the segment in which it was found, if the file holds frames of a later one.
     pub(super) fn note_damaged_offsets(&self, segments: &Segments) {
+        let active = (self.active.contents.base, self.active.contents.tip);
         for range in self.damage() {
-            let (base, tip) = match segments.sealed_with(range.first) {
-                Some(sealed) => (sealed.base, sealed.tip),
-                None => (self.active.contents.base, self.active.contents.tip),
-            };
+            let first = segments.sealed.partition_point(|sealed| sealed.tip.next_offset <= range.first);
+            let sealed = segments.sealed[first..].iter().map(|sealed| (sealed.base, sealed.tip));
+
             let mut damaged = self.shared.damaged_entries();
-            let is_inside = (base.next_offset..tip.next_offset).contains(&range.first);
-            if is_inside && damaged.between(base.index, tip.index).is_empty() {
-                damaged.note(base.index.next());
+            for (base, tip) in sealed.chain([active]).take_while(|(base, _)| base.next_offset <= range.last) {
+                let overlaps = base.next_offset.max(range.first) < tip.next_offset;
+                if overlaps && damaged.between(base.index, tip.index).is_empty() {
+                    damaged.note(base.index.next());
+                }
             }
         }
     }
@@ -166,8 +168,8 @@ impl Log {
     /// error. Returns the records that are lost with it.
     pub fn give_up(&self, stretch: &Stretch, until: u64) -> Vec<OffsetRange> {
         let (first, next) = stretch.offsets();
-        let mut inside = self.damage();
-        inside.retain(|range| range.last >= first && range.first < next);
+        // A range may continue in the adjacent segments, which may be repaired or restored.
+        let inside = self.shared.damage().between(first, next);
         self.keep_damage(stretch, &inside);
         let mut damaged = self.shared.damaged_entries();
         damaged.give_up(stretch.base.index, stretch.goal.index, until);

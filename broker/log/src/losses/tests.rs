@@ -198,6 +198,62 @@ fn a_sole_voter_remembers_its_damage_until_the_file_is_restored() {
     assert_eq!(consume(&rig, Visibility::ALL).1, 24);
 }
 
+/// The damage of the last batch of segment 1 and of the first batch of segment 2 is one range. Returns the intact segment 2.
+fn damage_across_segments(rig: &mut Rig) -> Vec<u8> {
+    rig.append(&Script::start().batches(8));
+    rig.mark();
+    let intact = std::fs::read(rig.segment(2)).unwrap();
+
+    let last = *rig.frames(1).last().unwrap();
+    for (sequence, (position, header)) in [(1, last), (2, rig.frames(2)[0])] {
+        rig.damage(sequence, payload_at(position) + 65, |bytes| bytes[0] ^= 4);
+        rig.log.reader().read(header.base_offset, Offset(24), usize::MAX, true).unwrap_err();
+    }
+    assert_eq!(rig.log.reader().damage(), [range(6, 11)]);
+    intact
+}
+
+/// What a sole voter does with each damaged segment.
+fn examine_damage(rig: &mut Rig) {
+    while let Some(stretch) = rig.log.damaged_stretch(Index(u64::MAX), 0) {
+        match rig.log.reader().repair(stretch, None).unwrap() {
+            Progress::Whole => rig.log.is_whole(&stretch),
+            _ => drop(rig.log.give_up(&stretch, 1)),
+        }
+    }
+}
+
+#[test]
+fn giving_up_a_segment_loses_no_records_of_the_next_one() {
+    let mut rig = Rig::new(SMALL);
+    damage_across_segments(&mut rig);
+
+    let first = rig.log.damaged_stretch(Index(u64::MAX), 0).unwrap();
+    assert_eq!(rig.log.give_up(&first, 1), [range(6, 8)]);
+    assert_eq!(rig.log.reader().losses().current, [range(6, 8)]);
+
+    examine_damage(&mut rig);
+    assert_eq!(rig.log.reader().losses().current, [range(6, 11)]);
+}
+
+#[test]
+fn a_restored_segment_is_readable_although_the_one_before_it_stays_damaged() {
+    let mut rig = Rig::new(SMALL);
+    let intact = damage_across_segments(&mut rig);
+    examine_damage(&mut rig);
+
+    std::fs::write(rig.segment(2), intact).unwrap();
+    for _ in 0..2 {
+        rig.restart();
+        rig.log.note_kept_damage();
+        examine_damage(&mut rig);
+        assert_eq!(rig.log.reader().losses().current, [range(6, 8)]);
+
+        rig.log.set_accepted_losses(&[range(6, 8)]);
+        assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 3, 9, 12, 15, 18, 21], 24));
+    }
+}
+
 #[test]
 fn losses_in_the_remote_store_are_reported_once_a_read_has_met_them() {
     let rig = Rig::new(SMALL);

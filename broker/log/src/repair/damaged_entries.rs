@@ -61,7 +61,8 @@ impl DamagedEntries {
 
     /// The damaged entries above `after` and up to `last`.
     pub(super) fn between(&self, after: Index, last: Index) -> Vec<Index> {
-        self.waiting.keys().copied().filter(|index| *index > after && *index <= last).collect()
+        let later = self.waiting.range(after.next()..).map(|(index, _)| *index);
+        later.take_while(|index| *index <= last).collect()
     }
 
     /// Leaves the entries above `after` and up to `last` alone until a tick.
