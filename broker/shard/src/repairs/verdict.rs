@@ -48,7 +48,8 @@ pub(super) fn verdict(
             Lack::Damaged | Lack::Deleted | Lack::Unspecified => return Verdict::Wait,
         }
         // A replica without a log applies no change: it leaves, or begins with a snapshot.
-        if response.voters.is_some() || response.voters_index > 0 {
+        let knows_voters = response.voters.as_ref().is_some_and(|it| !it.voters.is_empty());
+        if knows_voters || response.voters_index > 0 {
             oldest_voters = oldest_voters.min((response.voters_index, *replica));
         }
     }

@@ -1,6 +1,6 @@
 //! Records that no replica has are reported until an operator accepts their loss.
 
-use caudal_broker::ids::Offset;
+use caudal_broker::ids::{Index, Offset};
 use caudal_broker::state::{Request, accepted_losses};
 
 use super::scene::{Part, Scene};
@@ -176,5 +176,37 @@ fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_ent
     assert!(scene.health(leader).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(leader));
     assert!(scene.has(spare, &receipts[2]));
     assert!(scene.world.probe(lost, partition).is_none());
+    scene.write(1);
+}
+
+/// The new replica will begin with a snapshot, which has the current voters.
+#[test]
+fn a_new_replica_without_a_log_does_not_delay_a_loss() {
+    let mut world = World::new(7, 4);
+    world.found();
+    world.network.faulty = false;
+    world.pulses(30);
+    let partition = partition_id(scene::PARTITION);
+    let spare = (0..4).find(|at| world.probe(*at, partition).is_none()).expect("a broker without a replica");
+    world.elect((spare + 1) % 4, partition);
+    let mut scene = Scene::with_world(world);
+    let [leader, follower, _] = scene.hosts;
+    let receipts = scene.write_old(3);
+
+    scene.world.network.drops =
+        Box::new(|letter| matches!(letter, Letter::Message(message) if message.snapshot.is_some()));
+    scene.world.move_to(partition, &[leader, follower, spare]);
+    scene.world.pulses(30);
+    for at in scene.hosts {
+        scene.damage(at, receipts[1].index, Part::Payload);
+        scene.scrub(at);
+    }
+    scene.world.pulses(100);
+    assert_eq!(scene.world.probe(spare, partition).expect("a replica").last, Index(0));
+    assert!(scene.health(leader).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(leader));
+
+    scene.world.network.drops = Box::new(|_| false);
+    scene.world.pulses(300);
+    assert!(scene.has(spare, &receipts[2]));
     scene.write(1);
 }
