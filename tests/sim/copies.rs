@@ -11,8 +11,10 @@ use caudal_broker::log::OffsetRange;
 use caudal_broker::state::Catalog;
 use caudal_broker_base::marks;
 use caudal_harness::history::Event;
+use caudal_proto::peer::Lack;
 
 use crate::faults::stored_log::{IntactFrame, intact_batches};
+use crate::hosts::Host;
 use crate::world::{World, partition_id, record_partitions};
 
 /// A partition, the first offset of a batch, and its term.
@@ -28,6 +30,8 @@ struct Batch {
     enclosed: BTreeSet<ReplicaId>,
     /// The holders that could not tell it from an uncommitted batch: it is from an earlier term, and they had not stored its commit.
     unproven: BTreeSet<ReplicaId>,
+    /// The hosts whose last response to a repair was that their log is too short, while the batch counted as destroyed.
+    behind: BTreeSet<usize>,
     /// Whether a replica first reported its loss while no log had a copy.
     is_given_up: bool,
 }
@@ -77,6 +81,12 @@ impl Copies {
     fn of_partition(&self, id: PartitionId) -> impl Iterator<Item = (&BatchId, &Batch)> {
         self.batches.range((id, 0, Term(0))..=(id, i64::MAX, Term(0)))
     }
+}
+
+/// Whether a host has synced an intact copy of a batch.
+fn has_copy(host: &Host, (id, first, term): BatchId) -> bool {
+    let mut frames = intact_batches(host, &[id]).into_iter().map(|(_, _, frame)| frame);
+    frames.any(|frame| frame.is_synced && frame.header.base_offset.0 == first && frame.header.term == term)
 }
 
 impl World {
@@ -189,6 +199,19 @@ impl World {
         copies.of_partition(id).any(|(_, batch)| copies.keeper(id, batch).is_none())
     }
 
+    /// Guarantee 8: a follower may receive a copy from the leader's memory after it has responded to a repair.
+    pub(crate) fn note_repair_response(&mut self, at: usize, id: PartitionId, lack: Lack) {
+        let Some(copies) = &mut self.copies else { return };
+        for key in copies.unreported.iter().filter(|key| key.0 == id) {
+            let batch = copies.batches.get_mut(key).expect("it was found before");
+            if lack == Lack::NotReached {
+                batch.behind.insert(at);
+            } else {
+                batch.behind.remove(&at);
+            }
+        }
+    }
+
     /// Guarantee 8: a restart may correct a copy that a repair has just given up.
     fn note_doomed(&mut self) {
         let decisions = marks::times_reached("repair: loss entries replace entries that no replica has");
@@ -226,12 +249,12 @@ impl World {
         }
     }
 
-    /// Whether any replica has synced an intact copy of a batch.
-    fn is_in_a_log(&self, (id, first, term): BatchId) -> bool {
-        let hosts = self.hosts.iter().filter(|host| !host.gone);
-        let mut frames = hosts.flat_map(|host| intact_batches(host, &[id])).map(|(_, _, frame)| frame);
-        frames
-            .any(|frame| frame.is_synced && frame.header.base_offset.0 == first && frame.header.term == term)
+    /// Whether any replica has a copy of a batch that a repair could have fetched.
+    fn is_in_a_log(&self, key: BatchId) -> bool {
+        let Some(copies) = &self.copies else { return false };
+        let behind = &copies.batches[&key].behind;
+        let mut hosts = self.hosts.iter().enumerate();
+        hosts.any(|(at, host)| !host.gone && !behind.contains(&at) && has_copy(host, key))
     }
 
     /// No leader may tell a reader to skip a record that has a copy.

@@ -217,6 +217,9 @@ impl World {
             self.wrong.extend(partition.and_then(|partition| self.words.take(partition, &message)));
             let broker = self.hosts[at].broker.as_ref();
             self.wrong.extend(partition.and_then(|partition| broker?.misleads(partition, &message)));
+            if let (Some(partition), Some(response)) = (partition, &message.repair) {
+                self.note_repair_response(at, partition, response.lack());
+            }
             let sent = to < self.hosts.len() && self.network.send(at, to, Letter::Message(message));
             if !sent && let Some(partition) = partition {
                 let now = self.now_at(at);
