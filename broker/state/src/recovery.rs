@@ -89,6 +89,13 @@ pub struct ReplicaReport {
     pub voters: Voters,
 }
 
+impl ReplicaReport {
+    /// The offset after those that it knows to have been used. A log that begins with a snapshot may end before its log start.
+    pub(super) fn used_to(&self) -> Offset {
+        self.next_offset.max(self.log_start)
+    }
+}
+
 /// What the leader of the control partition knows of a partition and of the brokers.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {

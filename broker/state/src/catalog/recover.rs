@@ -79,7 +79,7 @@ impl Catalog {
         }
 
         // The report of a replica that a move has just deleted still shows which offsets and terms were used, but its log is gone.
-        let ends = evidence.reports.iter().map(|report| report.next_offset);
+        let ends = evidence.reports.iter().map(ReplicaReport::used_to);
         let known_end = ends.chain(evidence.told.map(|(_, end)| end)).fold(Offset(0), Offset::max);
         let terms = evidence.reports.iter().map(|report| report.term);
         let term = terms.chain(evidence.told.map(|(term, _)| term)).fold(Term(0), Term::max);
@@ -94,7 +94,7 @@ impl Catalog {
             let why = format!("no reachable broker can take the replicas of {named}");
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         };
-        let lost_from = best.map_or(Offset(0), |best| best.next_offset);
+        let lost_from = best.map_or(Offset(0), ReplicaReport::used_to);
         // Groups have no offsets, and an importer writes the same records at the same offsets again.
         let resume_at = match found.id == TopicId::GROUPS || found.config.importing {
             true => Offset(0),

@@ -139,6 +139,19 @@ fn a_recovery_is_refused_while_a_majority_is_intact_or_may_be() {
     assert!(plan(&control, &joint).is_ok(), "both halves must agree");
 }
 
+/// The replica has received the leader's snapshot, but none of the entries after it.
+#[test]
+fn a_recovery_resumes_after_a_log_start_that_is_beyond_the_kept_entries() {
+    let (control, _) = with_topic();
+    let log_start = Offset(5_000_000);
+    let kept = ReplicaReport { log_start, ..report(6, Condition::Whole, (7, 15), 8) };
+    let lost = report(5, Condition::LostEnd, (6, 20), 4);
+
+    let (recovery, spec) = plan(&control, &evidence(vec![lost, kept], &[4])).unwrap();
+    assert_eq!((recovery.lost_from, recovery.known_end), (log_start, log_start));
+    assert_eq!(spec.resume_at, Offset(6_000_000));
+}
+
 #[test]
 fn a_recovery_goes_on_from_the_best_and_gives_no_lost_offset_again() {
     let (mut control, id) = with_topic();
