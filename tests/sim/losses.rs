@@ -58,7 +58,12 @@ impl World {
     pub(crate) fn check_with_losses(&mut self) -> Vec<Violation> {
         let mut violations = check(&self.history);
         let is_excused = |violation: &mut Violation| match *violation {
-            Violation::Lost { partition, offset, .. } => self.may_lose(partition_id(partition), offset),
+            Violation::Lost { partition, offset, .. } => {
+                let id = partition_id(partition);
+                // Guarantee 4: a recovery may undo a trim, but it cannot bring back what the other replicas have deleted.
+                let is_trimmed = self.trimmed.get(&partition).is_some_and(|start| offset < start.0);
+                self.may_lose(id, offset) || (is_trimmed && self.operator.has_recovered(id))
+            }
             _ => false,
         };
         let lost = violations.extract_if(.., is_excused).count();
