@@ -42,8 +42,9 @@ impl Fetch {
         }
     }
 
-    /// These replicas count as silent until they are asked again.
+    /// These replicas are asked again before the pass ends. Otherwise one whose broker keeps reconnecting would count as silent.
     pub(super) fn forget_responses(&mut self, is_outdated: impl Fn(ReplicaId) -> bool) {
+        self.asked.retain(|replica| !(is_outdated(*replica) && self.responses.contains_key(replica)));
         self.responses.retain(|replica, _| !is_outdated(*replica));
     }
 

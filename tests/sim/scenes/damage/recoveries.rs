@@ -192,3 +192,33 @@ fn a_returning_broker_ends_the_pause_of_a_repair_so_that_no_recovery_is_needed()
         }
     }
 }
+
+/// A reconnection outdates the source's response while the repair waits for the silent third replica.
+#[test]
+fn a_recovery_fetches_from_a_replica_whose_broker_keeps_reconnecting() {
+    let (mut scene, segments) = stage(|scene| {
+        let home = paths::partition_home(Path::new("/data"), scene.partition);
+        scene.world.hosts[scene.hosts[2]].fs.remove_dir_all(&home).expect("a log");
+    });
+    let [first, second, third] = scene.hosts;
+    let silent = scene.replica(third).0;
+    scene.world.network.drops = Box::new(
+        move |letter| matches!(letter, Letter::Message(message) if message.from == silent && message.lacks > 0),
+    );
+    scene.world.start(third);
+    scene.world.pulses(50);
+
+    let mut result = scene.request_recovery(false);
+    for _ in 0..100 {
+        if !matches!(result, Err(Refusal::RecoveryWaits { .. })) {
+            break;
+        }
+        for (at, peer) in [(first, second), (second, first)] {
+            scene.world.tell(at, &|| ShardInput::Machine(Input::PeerUp(node(peer))));
+        }
+        result = scene.request_recovery(false);
+    }
+
+    result.expect("a recovery");
+    assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[1..]));
+}
