@@ -217,6 +217,13 @@ impl LyingFs {
         Ok(())
     }
 
+    /// Whether a file exists, and part of it cannot be read.
+    pub fn has_unreadable_part(&self, path: &Path) -> bool {
+        let mut state = self.state();
+        let Ok(file) = state.names.file(path) else { return false };
+        state.content(file).unreadable.touches(0, u64::MAX)
+    }
+
     /// The disk gives all of a file again.
     ///
     /// # Errors

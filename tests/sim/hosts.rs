@@ -1,5 +1,6 @@
 //! Brokers that start, crash and start again, each on a disk of its own.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use caudal_broker::ids::{NodeId, PartitionId, ReplicaId};
@@ -319,7 +320,10 @@ impl World {
         let _span = tracing::info_span!("host", at).entered();
         let Some(Err(fatal)) = self.hosts[at].broker.as_mut().map(act) else { return };
         tracing::info!("the broker exits: {fatal}");
-        if !self.hosts[at].planned {
+        // A write fails if it shares a block with a bad sector, as the first one after a truncated end may.
+        let written = fatal.what.strip_prefix("write of ").map(Path::new);
+        let meets_bad_sector = written.is_some_and(|path| self.hosts[at].fs.has_unreadable_part(path));
+        if !self.hosts[at].planned && !meets_bad_sector {
             self.wrong.push(format!("broker {at} stops on a healthy disk: {fatal}"));
         }
         self.crash(at);
