@@ -1,6 +1,7 @@
 //! A broker with many segments: its descriptors, its maps, and what it reads after a crash.
 
 use std::io::Write;
+use std::time::Duration;
 
 use caudal_harness::{Broker, Cli, Fixture, wait};
 use caudal_tests::compaction::files;
@@ -124,8 +125,9 @@ fn a_start_after_a_crash_reads_only_the_newest_frames() {
         let mut indexes = files(broker.data(), "idx").into_iter();
         Ok(indexes.find(|index| index.metadata().is_ok_and(|it| it.len() > 2000)).ok_or("none")?)
     });
-    // The index file and the stored commit index may still be a second behind.
     wait::until("a start reads little more than after a graceful shutdown", || {
+        // The index file and the stored commit index may be a second behind, and a faster attempt would never let them catch up.
+        wait::pause(Duration::from_secs(2));
         assert_eq!(broker.ok("consume t -e -f x").len(), 1200);
         broker.kill()?;
         broker.restart()?;
