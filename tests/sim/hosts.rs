@@ -14,7 +14,7 @@ use caudal_harness::lying_fs::{Crash, LyingFs};
 use crate::broker::{Broker, NoStart, Profile, SHARDS};
 use crate::disk_work::Part;
 use crate::network::Letter;
-use crate::remedies::COPY_SEGMENT;
+use crate::remedies::{COPY_SEGMENT, REPLACE_REPLICA};
 use crate::world::World;
 
 /// A machine: a disk, and a broker on it or not.
@@ -207,6 +207,10 @@ impl World {
             }
             // Guarantee 9: a sole replica waits for an unreadable end, even one that a recovery has just created.
             if why.contains(COPY_SEGMENT) && self.damage.newest_damaged(partition, at).is_some() {
+                continue;
+            }
+            // Guarantee 8: loss entries may replace what an undamaged follower has. The operator leaves any other difference alone.
+            if why.contains(REPLACE_REPLICA) && self.copies.is_some() {
                 continue;
             }
             self.wrong.push(format!("broker {at} closes partition {partition}: {why}"));

@@ -30,7 +30,7 @@ const START_BROKERS: &str = "start the brokers that are down";
 const ACCEPT_LOSS: &str = "cluster accept-loss";
 pub(crate) const COPY_SEGMENT: &str = "a copy of its readable blocks";
 const LAGGING_NODE: &str = "a change of the voters that the replica on node ";
-const REPLACE_REPLICA: &str = "replace this replica by another one";
+pub(crate) const REPLACE_REPLICA: &str = "replace this replica by another one";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.
