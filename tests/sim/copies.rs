@@ -13,6 +13,7 @@ use caudal_broker_base::marks;
 use caudal_harness::history::Event;
 use caudal_proto::peer::Lack;
 
+use crate::agreement::Agreement;
 use crate::faults::stored_log::{IntactFrame, intact_batches};
 use crate::hosts::Host;
 use crate::world::{World, partition_id, record_partitions};
@@ -28,7 +29,7 @@ struct Batch {
     holders: BTreeSet<ReplicaId>,
     /// The holders whose copy was between two damaged headers.
     enclosed: BTreeSet<ReplicaId>,
-    /// The holders that could not tell it from an uncommitted batch: it is from an earlier term, and they had not stored its commit.
+    /// The holders that had not stored its commit. Once a later term has a leader, they cannot tell it from an uncommitted batch.
     unproven: BTreeSet<ReplicaId>,
     /// The hosts whose last response to a repair was that their log is too short, while the batch counted as destroyed.
     behind: BTreeSet<usize>,
@@ -57,7 +58,7 @@ impl Copies {
     /// A replica whose copy of a batch must not have been lost.
     ///
     /// Guarantee 9: a replica that is replaced or moved away loses its copies. A recovery has no such excuse.
-    fn keeper(&self, id: PartitionId, batch: &Batch) -> Option<ReplicaId> {
+    fn keeper(&self, (id, _, term): BatchId, batch: &Batch, agreement: &Agreement) -> Option<ReplicaId> {
         // Guarantee 8: a copy that was only in memory or in an unfinished repair may reach a log after the loss.
         if batch.is_given_up {
             return None;
@@ -69,12 +70,13 @@ impl Copies {
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
         // Guarantee 8: a repair does not store what may belong to another history.
+        let is_from_earlier_term = agreement.has_leader_after(id, term);
         batch
             .holders
             .difference(&self.abandoned)
             .copied()
             .filter(is_verifiable)
-            .filter(|replica| !batch.unproven.contains(replica))
+            .filter(|replica| !(is_from_earlier_term && batch.unproven.contains(replica)))
             .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
 
@@ -157,10 +159,10 @@ impl World {
                 }
                 batch.holders.insert(replica);
 
-                if !is_committed && self.agreement.has_leader_after(id, header.term) {
-                    batch.unproven.insert(replica);
-                } else {
+                if is_committed {
                     batch.unproven.remove(&replica);
+                } else {
+                    batch.unproven.insert(replica);
                 }
             }
         }
@@ -184,10 +186,11 @@ impl World {
         let covering = copies.of_partition(id).filter(|((_, first, batch_term), batch)| {
             (*first..batch.end).contains(&offset) && term.is_none_or(|term| term == *batch_term)
         });
-        let Some((_, batch)) = covering.max_by_key(|((_, _, term), _)| *term) else {
+        let Some((key, batch)) = covering.max_by_key(|((_, _, term), _)| *term) else {
             return Err("no fault has touched it".to_owned());
         };
-        copies.keeper(id, batch).map_or(Ok(()), |keeper| Err(format!("replica {keeper} had an intact copy")))
+        let keeper = copies.keeper(*key, batch, &self.agreement);
+        keeper.map_or(Ok(()), |keeper| Err(format!("replica {keeper} had an intact copy")))
     }
 
     pub(crate) fn is_destroyed(&self, id: PartitionId, offset: i64) -> bool {
@@ -196,7 +199,7 @@ impl World {
 
     pub(crate) fn has_destroyed_records(&self, id: PartitionId) -> bool {
         let Some(copies) = &self.copies else { return false };
-        copies.of_partition(id).any(|(_, batch)| copies.keeper(id, batch).is_none())
+        copies.of_partition(id).any(|(key, batch)| copies.keeper(*key, batch, &self.agreement).is_none())
     }
 
     /// Guarantee 8: a follower may receive a copy from the leader's memory after it has responded to a repair.
