@@ -142,9 +142,8 @@ fn a_follower_that_was_behind_receives_the_loss_entries_of_its_leader() {
     scene.assert_reported(Some("2 to 2"));
 }
 
-/// The new replica needs the damaged entry, and the one that leaves is not replaced.
-#[test]
-fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_entry() {
+/// Also returns the fourth host, which has no replica of the partition.
+fn scene_with_spare_broker() -> (Scene, usize) {
     let mut world = World::new(7, 4);
     world.found();
     world.network.faulty = false;
@@ -152,7 +151,14 @@ fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_ent
     let partition = partition_id(scene::PARTITION);
     let spare = (0..4).find(|at| world.probe(*at, partition).is_none()).expect("a broker without a replica");
     world.elect((spare + 1) % 4, partition);
-    let mut scene = Scene::with_world(world);
+    (Scene::with_world(world), spare)
+}
+
+/// The new replica needs the damaged entry, and the one that leaves is not replaced.
+#[test]
+fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_entry() {
+    let (mut scene, spare) = scene_with_spare_broker();
+    let partition = scene.partition;
     let [leader, follower, lost] = scene.hosts;
     let receipts = scene.write_old(3);
 
@@ -182,14 +188,8 @@ fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_ent
 /// The new replica will begin with a snapshot, which has the current voters.
 #[test]
 fn a_new_replica_without_a_log_does_not_delay_a_loss() {
-    let mut world = World::new(7, 4);
-    world.found();
-    world.network.faulty = false;
-    world.pulses(30);
-    let partition = partition_id(scene::PARTITION);
-    let spare = (0..4).find(|at| world.probe(*at, partition).is_none()).expect("a broker without a replica");
-    world.elect((spare + 1) % 4, partition);
-    let mut scene = Scene::with_world(world);
+    let (mut scene, spare) = scene_with_spare_broker();
+    let partition = scene.partition;
     let [leader, follower, _] = scene.hosts;
     let receipts = scene.write_old(3);
 
