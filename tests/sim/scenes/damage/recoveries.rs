@@ -210,7 +210,7 @@ fn a_recovery_fetches_from_a_replica_whose_broker_keeps_reconnecting() {
 
     let mut result = scene.request_recovery(false);
     for _ in 0..100 {
-        if !matches!(result, Err(Refusal::RecoveryWaits { .. })) {
+        if !matches!(result, Err(Refusal::RecoveryWaits { .. } | Refusal::Unheard { .. })) {
             break;
         }
         for (at, peer) in [(first, second), (second, first)] {
