@@ -61,7 +61,7 @@ impl World {
             Violation::Lost { partition, offset, .. } => {
                 let id = partition_id(partition);
                 // Guarantee 4: a recovery may undo a trim, but it cannot bring back what the other replicas have deleted.
-                let is_trimmed = self.trimmed.get(&partition).is_some_and(|start| offset < start.0);
+                let is_trimmed = self.agreement.committed_trims(id).any(|(_, start)| offset < start);
                 self.may_lose(id, offset) || (is_trimmed && self.operator.has_recovered(id))
             }
             _ => false,
