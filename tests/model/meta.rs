@@ -395,6 +395,40 @@ fn a_snapshot_that_a_rebuilt_meta_log_names_survives_a_power_failure() {
     }
 }
 
+#[test]
+fn a_deleted_log_that_a_rebuilt_meta_log_omits_does_not_return_after_a_power_failure() {
+    let root = Path::new(ROOT);
+    let deleted = partition(0);
+    let home = paths::partition_home(root, deleted);
+    let trash = paths::removed_dir(root);
+    for seed in 0..40 {
+        let fs = LyingFs::new(seed);
+        let log = paths::partition_dir(root, deleted, 1);
+        fs.create_dir_all(&log).unwrap();
+        fs.create_dir_all(&trash).unwrap();
+        log.ancestors().take_while(|path| path.starts_with(root)).for_each(|path| fs.sync_dir(path).unwrap());
+        snapshot::write(
+            &fs,
+            root,
+            deleted,
+            &Snapshot { index: Index(9), term: Term(5), data: "state".into() },
+        )
+        .unwrap();
+
+        // A deletion is not synced, because the meta log has a tombstone. The topic may have other partitions.
+        fs.rename(&home, &trash.join("1")).unwrap();
+        if seed % 2 == 0 {
+            fs.remove_dir(&paths::topic_dir(root, deleted.topic)).unwrap();
+        }
+        fs.crash(Crash::ProcessDies);
+
+        let rebuilt = MetaLog::begin_anew(Arc::new(fs.clone()), root, true).unwrap();
+        assert!(rebuilt.partitions().is_empty());
+        fs.crash(Crash::PowerDies);
+        assert_eq!(MetaLog::open(Arc::new(fs.clone()), root).err().map(|error| error.to_string()), None);
+    }
+}
+
 fn is_in_use(fs: &LyingFs, sequence: u64) -> bool {
     let mut first = [0];
     let file =

@@ -8,6 +8,7 @@ use caudal_broker_base::ids::{Index, PartitionId, Term, TopicId};
 use caudal_broker_base::mark;
 
 use crate::clean::first_clean_offset;
+use crate::disk::present;
 use crate::frame::MAGIC;
 use crate::pages::{From, Pages};
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -24,6 +25,8 @@ pub(super) fn records(
     root: &Path,
     alone: bool,
 ) -> io::Result<BTreeMap<PartitionId, PartitionMeta>> {
+    sync_deletions(fs, root)?;
+
     let mut records = BTreeMap::new();
     for partition in partitions(fs, root)? {
         if !alone && partition == PartitionId::CONTROL {
@@ -34,6 +37,18 @@ pub(super) fn records(
         }
     }
     Ok(records)
+}
+
+/// Makes the deletions of logs durable. Their tombstones are lost, so a log that returned after a power failure would have no
+/// record, and the new meta log would count as damaged too.
+fn sync_deletions(fs: &dyn Fs, root: &Path) -> io::Result<()> {
+    let topics = paths::topics_dir(root);
+    present(fs.sync_dir(&paths::removed_dir(root)))?;
+    for name in names(fs, &topics)? {
+        let Ok(topic) = name.parse().map(TopicId) else { continue };
+        fs.sync_dir(&paths::topic_dir(root, topic))?;
+    }
+    present(fs.sync_dir(&topics))
 }
 
 /// Whether a log holds entries but is not among the known ones. An entry is written only if the log has a record.
