@@ -37,6 +37,12 @@ impl Voters {
     pub fn has(&self, replica: u64) -> bool {
         self.voters.contains(&replica) || self.voters_outgoing.contains(&replica)
     }
+
+    /// Whether a replica is the only voter, and there are no learners.
+    pub fn has_only(&self, replica: u64) -> bool {
+        let all = [&self.voters, &self.learners, &self.voters_outgoing];
+        !self.voters.is_empty() && all.into_iter().flatten().all(|member| *member == replica)
+    }
 }
 
 /// Everything that the meta log knows of one partition.
@@ -143,10 +149,7 @@ impl PartitionMeta {
     /// Whether no other replica can rely on this one's votes. A replica without voters does not know: another broker's leader
     /// will tell it.
     pub fn is_alone(&self) -> bool {
-        self.voters.as_ref().is_some_and(|it| {
-            let all = [&it.voters, &it.learners, &it.voters_outgoing];
-            !it.voters.is_empty() && all.into_iter().flatten().all(|voter| *voter == self.replica_id)
-        })
+        self.voters.as_ref().is_some_and(|voters| voters.has_only(self.replica_id))
     }
 
     /// Whether damage takes the replica out of its Raft group until the repair. A sole voter has nobody to wait for, and a state

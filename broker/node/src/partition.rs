@@ -239,8 +239,11 @@ impl Partition {
                 return Err(crate::CONTROL_LOST_END.to_owned());
             }
             let verb = if replica_start.missing_entries > 0 { "are" } else { "may be" };
-            // A recovery would not help: its successor waits for the disk too.
-            let waits_for_disk = replica_start.unread_end && self.placement.nodes.len() == 1;
+            // A recovery would not help: its successor waits for the disk too. That successor is the only voter, even if the
+            // catalog already lists the replicas that will be copied from it.
+            let is_only_voter = replica_start.group.voters.has_only(replica_start.group.replica.0);
+            let waits_for_disk =
+                replica_start.unread_end && (is_only_voter || self.placement.nodes.len() == 1);
             let advice = if waits_for_disk {
                 "; the disk cannot read what follows them: stop this broker, and fix and remount the disk, or replace the last \
                  segment with a copy of its readable blocks"

@@ -238,6 +238,27 @@ fn health_names_a_remedy_if_the_end_of_a_sole_replica_is_unreadable() {
 }
 
 #[test]
+fn health_names_a_remedy_if_a_recovery_keeps_a_replica_whose_end_is_unreadable() {
+    let (mut world, id) = with_records(3);
+    world.destroying(&[id], |world| {
+        for at in 0..3 {
+            assert!(world.write_back(at));
+            world.crash_as(at, Crash::PowerDies);
+            let fs = &world.hosts[at].fs;
+            let path = StoredLog::read(fs, id).expect("a log").durable()[0].path.clone();
+            fs.make_unreadable(&path, FRAMES_AT, 2 * FRAMES_AT).expect("a segment");
+            world.note_damage(at, &[id]);
+        }
+    });
+    (0..3).for_each(|at| world.start(at));
+
+    assert!(operate(&mut world, id, 60), "{:?}", world.health_report());
+    assert!(world.operator.has_recovered(id));
+    assert!(world.is_acknowledged(id));
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
+
+#[test]
 fn a_scrub_finds_the_intact_records_after_a_hole_that_spans_two_segments() {
     let (mut world, id, log) = with_two_segments();
     let frames = log.durable();
