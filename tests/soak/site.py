@@ -28,6 +28,9 @@ LOCAL_RETENTION = "local.retention.ms=30s"
 # The options of `caudal topic create`. These topics retain everything, but only their last seconds take disk space.
 TIERED = tuple(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", LOCAL_RETENTION))
 SMALL_SEGMENTS = ("--config=segment.bytes=1MiB", "--config=segment.ms=20s")
+# The CLI and the lake make glibc keep up to 32 MiB of free memory per heap, so their size would follow the largest burst so far.
+# This restores glibc's initial threshold, so that the size follows the memory in use.
+RETURN_FREE_MEMORY = {"MALLOC_TRIM_THRESHOLD_": str(128 << 10)}
 
 
 def basic_login(user):
@@ -51,7 +54,9 @@ class Program:
 
     def start(self):
         with open(self.output, "a") as output, open(self.log, "a") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, preexec_fn=lifeline.tie)
+            self.process = subprocess.Popen(
+                self.command, env=os.environ | RETURN_FREE_MEMORY, stdin=subprocess.DEVNULL, stdout=output, stderr=log, preexec_fn=lifeline.tie
+            )
         self.is_wanted = True
 
     def kill(self):
