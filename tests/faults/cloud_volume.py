@@ -16,11 +16,14 @@ from pathlib import Path
 
 from benches.cloud import models, volumes
 from testbed import Broken, in_folder, lifeline
+from tests.faults import clients
 
 TOPIC = "orders"
 # Longer than a volume must be saturated for a warning.
 HANG_SECONDS = 30
 OVERLOADED = volumes.Limits(latency_us=1000, iops=100, megabytes_per_second=0.25)
+# Each sync takes much longer than the producers pause between two batches.
+SLOW = volumes.UNLIMITED._replace(latency_us=100_000)
 
 
 def transfer_to_stalled(cluster, victim, volume):
@@ -48,6 +51,26 @@ def transfer_to_stalled(cluster, victim, volume):
     records = victim.must("consume", TOPIC, "-e").split()
     if records != [b"before", b"during"]:
         raise Broken(f"{TOPIC} has {records}")
+
+
+def shutdown_under_load(cluster, victim, volume):
+    """The other brokers commit without the victim, so new entries reach it during every sync. It must exit anyway."""
+    clients.create_topic(cluster, 3)
+    history = clients.History(Path(victim.log).with_name("history"))
+    producers = clients.load(cluster, history, 3, per_second=200, timeout="60s")
+    try:
+        volume.set_limits(SLOW)
+        clients.wait_for_more_acks(cluster, producers, 1000)
+        victim.stop()
+        # The shutdown did not end because the load had.
+        clients.wait_for_more_acks(cluster, producers, 100)
+    finally:
+        for producer in producers:
+            producer.kill()
+
+    volume.set_limits(volumes.UNLIMITED)
+    victim.start()
+    cluster.wait_until_well()
 
 
 def health(broker):
@@ -116,6 +139,7 @@ def main():
     binary = os.path.abspath(sys.argv[1])
     run(hung_or_overloaded, binary, brokers=1)
     run(transfer_to_stalled, binary, brokers=3)
+    run(shutdown_under_load, binary, brokers=3)
 
 
 if __name__ == "__main__":

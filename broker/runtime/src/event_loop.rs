@@ -97,6 +97,8 @@ pub struct EventLoop {
     pass_micros: u64,
     ticked: bool,
     stopping: bool,
+    /// During a shutdown: the tick from which messages from other replicas are ignored.
+    disconnect_tick: Option<u64>,
 }
 
 impl EventLoop {
@@ -117,6 +119,7 @@ impl EventLoop {
             pass_micros: 0,
             ticked: false,
             stopping: false,
+            disconnect_tick: None,
         }
     }
 
@@ -309,6 +312,7 @@ impl EventLoop {
             }
             ShardCall::Stop => {
                 self.stopping = true;
+                self.disconnect_tick = Some(self.ticks + limits::SHUTDOWN_REPLICATION_TICKS);
                 self.parts.inbox.close();
                 self.parts.shard.handle(now, ShardInput::Machine(Input::Stop));
             }
@@ -414,8 +418,12 @@ impl EventLoop {
 
     /// Gives the state machine what other brokers sent, and what could not be sent to them.
     fn peer_event(&mut self, now: Now, event: PeerEvent) {
+        let is_disconnected = self.disconnect_tick.is_some_and(|tick| self.ticks >= tick);
         let shard = &mut self.parts.shard;
         match event {
+            // A shutdown waits until the disk is idle, which a slow one never is while leaders keep sending entries. For Raft,
+            // this is a network partition. Heartbeats are ignored too, so that a remaining leader steps down and fails its writes.
+            PeerEvent::Messages { .. } | PeerEvent::Heartbeats { .. } if is_disconnected => {}
             PeerEvent::Messages { from, messages } => {
                 for message in messages {
                     shard.handle(now, ShardInput::Machine(Input::Peer { from, message: Box::new(message) }));

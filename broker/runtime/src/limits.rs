@@ -22,6 +22,9 @@ pub const REPLACED_MAP_MS: u64 = 1000;
 /// file cache, unsent responses and the allocator.
 pub const MAPS_PER_REPLICA: u64 = 5;
 
+/// How many ticks a shard still replicates during a shutdown: for the handover of leaderships, and then for writes in flight.
+pub const SHUTDOWN_REPLICATION_TICKS: u64 = HAND_OVER_TICKS + 2 * SECOND_TICKS;
+
 /// Inputs that one pass of a shard handles: this bounds the time between two looks at the clock.
 pub const INPUTS_PER_PASS_MAX: usize = 1024;
 
