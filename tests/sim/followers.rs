@@ -75,7 +75,8 @@ impl World {
         for (place @ (partition, offset), record) in &self.served_by_followers {
             let is_retained = starts.get(partition).is_some_and(|start| offset >= start);
             let is_missing = is_retained && kept.get(place) != Some(record);
-            if is_missing && !self.is_destroyed(partition_id(*partition), *offset) {
+            let id = partition_id(*partition);
+            if is_missing && !self.is_destroyed(id, *offset) && !self.is_trimmed_and_recovered(id, *offset) {
                 self.wrong.push(format!("a follower served record {record} at {place:?}, and it is gone"));
             }
         }

@@ -53,6 +53,12 @@ impl World {
         }
     }
 
+    /// Guarantee 4: a recovery may undo a trim, but it cannot bring back what the other replicas have deleted.
+    pub(crate) fn is_trimmed_and_recovered(&self, id: PartitionId, offset: i64) -> bool {
+        let is_trimmed = self.agreement.committed_trims(id).any(|(_, start)| offset < start);
+        is_trimmed && self.operator.has_recovered(id)
+    }
+
     /// What is wrong with the history. A producer may write a lost record again, so order and duplicates are judged among the
     /// offsets that have a record at the end.
     pub(crate) fn check_with_losses(&mut self) -> Vec<Violation> {
@@ -60,9 +66,7 @@ impl World {
         let is_excused = |violation: &mut Violation| match *violation {
             Violation::Lost { partition, offset, .. } => {
                 let id = partition_id(partition);
-                // Guarantee 4: a recovery may undo a trim, but it cannot bring back what the other replicas have deleted.
-                let is_trimmed = self.agreement.committed_trims(id).any(|(_, start)| offset < start);
-                self.may_lose(id, offset) || (is_trimmed && self.operator.has_recovered(id))
+                self.may_lose(id, offset) || self.is_trimmed_and_recovered(id, offset)
             }
             _ => false,
         };
