@@ -265,7 +265,7 @@ impl World {
         self.follow_catalog();
         self.note_doomed();
         self.note_given_up();
-        let mut violations = Vec::new();
+        let mut suspects = Vec::new();
         for &id in self.rotten.keys() {
             for at in 0..self.hosts.len() {
                 let leads = self.probe(at, id).is_some_and(|probe| probe.ready);
@@ -275,13 +275,32 @@ impl World {
                         continue;
                     }
                     let retained = OffsetRange { first: range.first.max(reader.log_start()), ..range };
-                    if let Err(why) = self.check_range_destroyed(id, retained) {
-                        violations.push(format!("broker {at} reports a loss in {id}, but {why}: {range:?}"));
+                    if self.check_range_destroyed(id, retained).is_err() {
+                        suspects.push((at, id, retained));
                     }
                 }
             }
         }
-        self.wrong.append(&mut violations);
+
+        for (at, id, range) in suspects {
+            self.note_enclosed(at, id);
+            if let Err(why) = self.check_range_destroyed(id, range) {
+                self.wrong.push(format!("broker {at} reports a loss in {id}, but {why}: {range:?}"));
+            }
+        }
+    }
+
+    /// Damage at the end of a file encloses earlier frames only once more are appended, which the scan after a fault cannot see.
+    fn note_enclosed(&mut self, at: usize, id: PartitionId) {
+        let Some(copies) = &mut self.copies else { return };
+        for (_, replica, frame) in intact_batches(&self.hosts[at], &[id]) {
+            let key = (id, frame.header.base_offset.0, frame.header.term);
+            if frame.is_enclosed
+                && let Some(batch) = copies.batches.get_mut(&key)
+            {
+                batch.enclosed.insert(replica);
+            }
+        }
     }
 
     pub(crate) fn check_range_destroyed(&self, id: PartitionId, range: OffsetRange) -> Result<(), String> {
