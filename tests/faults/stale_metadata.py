@@ -4,7 +4,7 @@ import os
 import time
 from unittest import mock
 
-from testbed import Broken, Remote
+from testbed import Broken, Remote, tiered
 from tests.faults.degraded_cluster import running
 
 RECORDS = 100
@@ -22,6 +22,11 @@ def create(cluster, topic, *options):
 
 def count(cluster, topic):
     return len(cluster.must("consume", topic, "-o", "start", "-e").splitlines())
+
+
+def has_expired(cluster, topic):
+    """A consumer cannot tell, because it fails if its records are deleted while it reads."""
+    return all(partition["log_start"] == RECORDS for partition in tiered.partitions(cluster, topic))
 
 
 def change(cluster, *command):
@@ -99,7 +104,7 @@ def expire_under_each_release(cluster):
         for topic, replicas in topics.items():
             create(cluster, topic, "-r", replicas, "-c", "retention.ms=1s", "-c", "segment.ms=1s")
         for topic in topics:
-            cluster.wait_until(f"the records of {topic} expire", lambda topic=topic: count(cluster, topic) == 0, 1)
+            cluster.wait_until(f"the records of {topic} expire", lambda topic=topic: has_expired(cluster, topic), 1)
         if cluster.control_leader() is not controller:
             raise Broken("REJECTED: the controller changed while the records expired")
         cluster.wait_until_well()
