@@ -53,6 +53,11 @@ impl EntryEnds {
         if index < self.base { None } else { self.after(index).chain }
     }
 
+    /// Whether the state after an entry that is not before the last applied one may be derived from a damaged header.
+    pub(super) fn may_be_guessed(&self, index: Index) -> bool {
+        index >= self.base && self.after(index).chain.is_none()
+    }
+
     /// The state after the entry at `index`; for an applied entry, the state after the last applied one.
     pub(super) fn after(&self, index: Index) -> EntryEnd {
         let nth = index.0.checked_sub(self.base.0 + 1).and_then(|nth| usize::try_from(nth).ok());

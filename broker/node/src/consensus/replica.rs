@@ -300,8 +300,9 @@ impl Replica {
         if message.r#type == MessageType::MsgAppend as i32 && !message.paced {
             self.sync_soon();
         }
-        if let Some(message) = from_peer(message) {
+        if let Some(mut message) = from_peer(message) {
             self.compare(&message, prev)?;
+            self.raw.store().drop_underivable(&mut message);
             if self.candidacy == Candidacy::Never && message.get_msg_type() == MessageType::MsgTimeoutNow {
                 return Ok(());
             }

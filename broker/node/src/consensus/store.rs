@@ -10,6 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::mark;
 use caudal_broker_log::{BATCH_HEADER_BYTES, Entry, EntryEnd, Kind, LogStart, Voters};
 use raft::eraftpb::{self, HardState};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
@@ -159,6 +160,20 @@ impl Store {
             entries.push(entry);
         }
         Ok(entries)
+    }
+
+    /// Shortens an append to the entries that this replica would store exactly as its leader does.
+    ///
+    /// An entry without a context takes its date from the one before it, which is unknown if that header is damaged here. Raft
+    /// sends the dropped entries again, and then reads them from the leader's store, which adds their contexts.
+    pub(super) fn drop_underivable(&self, message: &mut eraftpb::Message) {
+        let is_underivable = |entry: &eraftpb::Entry| {
+            entry.context.is_empty() && self.entry_ends.may_be_guessed(Index(entry.index.saturating_sub(1)))
+        };
+        if let Some(kept) = message.entries.iter().position(is_underivable) {
+            mark!("consensus: an entry after a damaged one is requested with its context");
+            message.entries.truncate(kept);
+        }
     }
 
     fn truncate(&mut self, from: Index) {

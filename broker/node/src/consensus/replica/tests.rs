@@ -511,3 +511,24 @@ fn the_end_of_a_joint_configuration_may_come_twice() {
     let voters = group.replicas[&leader].voters();
     assert_eq!((&voters.voters[..], &voters.voters_outgoing[..]), (&[leader][..], &[][..]));
 }
+
+#[test]
+fn a_follower_does_not_date_a_no_op_by_a_damaged_entry() {
+    let ids = [1, 2, 3];
+    let intact = EntryEnd { append_time: 500, chain: Some(7), ..EntryEnd::default() };
+    let damaged = EntryEnd { append_time: 0, chain: None, ..intact };
+    let mut group = Group::new(3);
+    for (id, end) in [(1, intact), (2, intact), (3, damaged)] {
+        let start = RaftStart { entry_ends: vec![end], ..raft_start(id, &ids) };
+        group.replicas.insert(id, Replica::new(start, id).unwrap());
+    }
+    // The damaged replica is needed for the majority.
+    group.replicas.remove(&2);
+
+    group.replicas.get_mut(&1).unwrap().raw.campaign().unwrap();
+    group.tick(ELECTION_TICKS / 2);
+
+    assert_eq!(group.leader(), 1);
+    assert_eq!(group.logs[&1][&FIRST_INDEX].append_time, 500);
+    assert_eq!(group.logs[&3], group.logs[&1]);
+}
