@@ -122,6 +122,7 @@ pub(super) fn stored(entry: &Entry) -> Entry {
 }
 
 pub(super) struct Rig {
+    partition: PartitionId,
     pub(super) dir: tempfile::TempDir,
     pub(super) fs: Arc<dyn Fs>,
     pub(super) disk: Disk,
@@ -137,11 +138,15 @@ impl Rig {
     }
 
     pub(super) fn new_in(parent: &std::path::Path, config: LogConfig) -> Rig {
+        Rig::for_partition(PARTITION, parent, config)
+    }
+
+    pub(super) fn for_partition(partition: PartitionId, parent: &std::path::Path, config: LogConfig) -> Rig {
         let dir = tempfile::tempdir_in(parent).unwrap();
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
         let meta = MetaLog::open(fs.clone(), dir.path()).unwrap();
         let mut disk = Disk::new(fs.clone(), dir.path().to_owned(), meta);
-        let start = LogStart::genesis(PARTITION, Index(FIRST), Term(5));
+        let start = LogStart::genesis(partition, Index(FIRST), Term(5));
         let created = MetaField::Created {
             replica: ReplicaId(1),
             start,
@@ -149,18 +154,18 @@ impl Rig {
             term: Term(5),
         };
         let round = Round {
-            meta: vec![MetaChange { partition: PARTITION, what: created }],
-            jobs: vec![Job::Create { partition: PARTITION, start, producers: Vec::new() }],
+            meta: vec![MetaChange { partition, what: created }],
+            jobs: vec![Job::Create { partition, start, producers: Vec::new() }],
             ..Round::default()
         };
         disk.run(vec![round]).unwrap();
-        let meta = disk.meta().partitions()[&PARTITION].clone();
-        let log = Log::open(fs.clone(), dir.path(), PARTITION, &meta, config).unwrap().log;
-        Rig { dir, fs, disk, log, config, now_ms: 0 }
+        let meta = disk.meta().partitions()[&partition].clone();
+        let log = Log::open(fs.clone(), dir.path(), partition, &meta, config).unwrap().log;
+        Rig { partition, dir, fs, disk, log, config, now_ms: 0 }
     }
 
     pub(super) fn meta(&self) -> PartitionMeta {
-        self.disk.meta().partitions()[&PARTITION].clone()
+        self.disk.meta().partitions()[&self.partition].clone()
     }
 
     pub(super) fn append(&mut self, entries: &[Entry]) {
@@ -211,12 +216,12 @@ impl Rig {
     pub(super) fn try_reopen(&mut self) -> Result<Recovered, OpenError> {
         let meta = MetaLog::open(self.fs.clone(), self.dir.path()).unwrap();
         self.disk = Disk::new(self.fs.clone(), self.dir.path().to_owned(), meta);
-        Log::open(self.fs.clone(), self.dir.path(), PARTITION, &self.meta(), self.config)
+        Log::open(self.fs.clone(), self.dir.path(), self.partition, &self.meta(), self.config)
     }
 
     /// Opens only the log again, with the present meta record.
     pub(super) fn open_log(&self) -> Recovered {
-        Log::open(self.fs.clone(), self.dir.path(), PARTITION, &self.meta(), self.config).unwrap()
+        Log::open(self.fs.clone(), self.dir.path(), self.partition, &self.meta(), self.config).unwrap()
     }
 
     /// Like [`Rig::reopen`], and continues with the new log. The result holds the old one.
@@ -234,7 +239,7 @@ impl Rig {
     }
 
     pub(super) fn folder(&self) -> PathBuf {
-        paths::partition_dir(self.dir.path(), PARTITION, 1)
+        paths::partition_dir(self.dir.path(), self.partition, 1)
     }
 
     pub(super) fn segment(&self, sequence: u64) -> PathBuf {

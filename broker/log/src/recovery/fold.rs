@@ -152,7 +152,7 @@ impl<'a> Fold<'a> {
                 // These frames belong to a history that was truncated. Nothing tells where it separated from this log.
                 contents = Contents::empty(self.tip, producers);
             }
-            contents.skip_rest(&before(&contents.tip, &frame));
+            contents.skip_rest(&self.before(&contents.tip, &frame));
         }
         Ok(Some(contents))
     }
@@ -221,7 +221,7 @@ impl<'a> Fold<'a> {
             // A first frame that does not follow is damaged or torn. The scan finds out which.
             return Ok(());
         }
-        let tip = before(&self.tip, &frame);
+        let tip = self.before(&self.tip, &frame);
         self.holes.push(Hole {
             first_index: self.tip.index.next(),
             last_index: tip.index,
@@ -230,6 +230,22 @@ impl<'a> Fold<'a> {
         });
         self.tip = tip;
         Ok(())
+    }
+
+    /// The end of the entry before `frame`, as far as `frame` tells, after `tip`.
+    ///
+    /// Records are assumed to be as new as possible: those that may still be repaired must not be deleted for their age. The
+    /// entries of a state machine are assumed to be as old as possible. Its replica stays in the Raft group, so a new leader may
+    /// replace `frame` with an entry that has an earlier date.
+    fn before(&self, tip: &Tip, frame: &FrameHeader) -> Tip {
+        let holds_state = self.partition_header.partition.topic.holds_state();
+        Tip {
+            index: frame.index.prev(),
+            next_offset: frame.base_offset,
+            chain: frame.prev,
+            term: tip.term,
+            append_time: if holds_state { tip.append_time } else { frame.append_time },
+        }
     }
 
     fn footer(&self, header: &SegmentHeader) -> Option<Contents> {
@@ -244,16 +260,4 @@ impl<'a> Fold<'a> {
 
 fn ends_before(tip: &Tip, frame: &FrameHeader) -> bool {
     tip.is_followed_by(frame)
-}
-
-/// The end of the entry before `frame`, as far as `frame` tells, after `tip`. Its date is assumed to be as new as possible:
-/// entries that may still be repaired must not be deleted for their age.
-fn before(tip: &Tip, frame: &FrameHeader) -> Tip {
-    Tip {
-        index: frame.index.prev(),
-        next_offset: frame.base_offset,
-        chain: frame.prev,
-        term: tip.term,
-        append_time: frame.append_time,
-    }
 }

@@ -195,6 +195,39 @@ fn a_snapshot_that_ends_in_a_hole_gives_the_term_of_its_last_entry() {
 }
 
 #[test]
+fn a_new_leader_replaces_the_command_after_a_damaged_segment_with_an_older_entry() {
+    for is_deleted in [false, true] {
+        let mut rig = Rig::for_partition(PartitionId::CONTROL, &std::env::temp_dir(), SMALL);
+        let mut script = Script::start();
+        let commands: Vec<_> = (0..50).map(|_| script.command("command")).collect();
+        rig.append(&commands);
+        rig.mark();
+
+        // Only the first frame of the third segment tells how the second one ended.
+        let (last_position, last) = *rig.frames(2).last().unwrap();
+        if is_deleted {
+            std::fs::remove_file(rig.segment(2)).unwrap();
+        } else {
+            rig.damage(2, last_position, |bytes| bytes[..8].fill(0xff));
+        }
+        rig.remove_indexes();
+        assert_eq!(rig.restart().holes.len(), 1);
+
+        // A no-op has the date of the entry before it.
+        let mut script = Script { index: last.index.next().0, term: 7, offset: 0 };
+        let noop = Entry { append_time: last.append_time, ..script.noop() };
+        rig.append(std::slice::from_ref(&noop));
+        rig.mark();
+
+        for _ in 0..2 {
+            let read = rig.log.reader().entries(noop.index, noop.index.next(), usize::MAX).unwrap();
+            assert_eq!(read, std::slice::from_ref(&noop));
+            assert_eq!(rig.restart().last_index, noop.index);
+        }
+    }
+}
+
+#[test]
 fn an_index_file_of_an_older_history_is_not_believed() {
     let (mut rig, entries) = crashed(SMALL, 4, 0);
     let stale = std::fs::read(paths::index_path(&rig.folder(), 1)).unwrap();
