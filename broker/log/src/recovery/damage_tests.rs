@@ -200,6 +200,23 @@ fn a_payload_that_looks_like_frames_is_not_taken_for_the_log() {
 }
 
 #[test]
+fn a_torn_header_widens_an_earlier_hole_only_if_an_entry_follows_it() {
+    // Entries 11 to 15 are durable, and 16 to 18 are not.
+    for (torn, last_index, last_damaged) in [(7, 17, 5), (6, 18, 20)] {
+        let (mut rig, _) = crashed(BIG, 5, 3);
+        let frames = rig.frames(1);
+        for frame in [1, torn] {
+            rig.damage(1, frames[frame].0, |bytes| bytes[..FRAME_HEADER_BYTES].fill(0));
+        }
+        rig.remove_indexes();
+
+        let recovered = rig.restart();
+        assert_eq!(recovered.last_index, Index(last_index));
+        assert_eq!(ranges(&recovered.damage), [(3, last_damaged)]);
+    }
+}
+
+#[test]
 fn an_end_below_the_mark_is_lost_and_what_is_left_is_served() {
     let (mut rig, entries) = crashed(BIG, 5, 0);
     let place = rig.frames(1)[3].0;
