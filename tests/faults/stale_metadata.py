@@ -105,6 +105,8 @@ def expire_under_each_release(cluster):
             create(cluster, topic, "-r", replicas, "-c", "retention.ms=1s", "-c", "segment.ms=1s")
         for topic in topics:
             cluster.wait_until(f"the records of {topic} expire", lambda topic=topic: has_expired(cluster, topic), 1)
+            if count(cluster, topic):
+                raise Broken(f"a consumer still reads expired records of {topic}")
         if cluster.control_leader() is not controller:
             raise Broken("REJECTED: the controller changed while the records expired")
         cluster.wait_until_well()
