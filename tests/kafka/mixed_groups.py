@@ -91,10 +91,6 @@ def run(codec, directory, old, new):
     def coordinated_group(kind):
         names = [f"{kind}-{number}" for number in range(100)]
         response = connection.call("FindCoordinator", 4, coordinatorKeys=names)
-        # While a busy machine makes a broker withdraw, it closes the connections that ask for other brokers.
-        if response.get("failure") == "connection closed":
-            print(f"the upgraded broker has closed the connection:\n{upgraded.tail()}", flush=True)
-            return None
         if "failure" in response:
             raise Broken(f"FindCoordinator failed: {response}\n{upgraded.tail()}")
         return next((one["key"] for one in response["coordinators"] if one["nodeId"] == upgraded.node), None)
