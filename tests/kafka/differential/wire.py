@@ -47,12 +47,14 @@ class Connection:
         self.socket = None
 
     def send(self, api, version, request):
-        if not self.socket:
-            self._connect()
+        # Encode first: the codec's JVM may still be starting, and a broker closes a new connection that is silent for 10 s.
         encoded = self.codec.convert(api=api, version=version, request=request)
         if "error" in encoded:
             raise ValueError(f"cannot encode {api} v{version}: {encoded['error']}")
         data = base64.b64decode(encoded["bytes"])
+
+        if not self.socket:
+            self._connect()
         self.socket.sendall(struct.pack(">i", len(data)) + data)
 
     def receive(self, api, version):
