@@ -13,7 +13,7 @@ import os
 import sys
 import tempfile
 
-from testbed import Broken, free_ports, in_folder, lifeline
+from testbed import Broken, free_ports, in_folder, lifeline, wait_until
 from tests.faults import released
 from tests.kafka.differential.brokers import wait_for
 from tests.kafka.differential.calls import first
@@ -95,10 +95,16 @@ def run(codec, directory, old, new):
             raise Broken(f"FindCoordinator failed: {response}\n{upgraded.tail()}")
         return next((one["key"] for one in response["coordinators"] if one["nodeId"] == upgraded.node), None)
 
+    def is_balanced():
+        return cluster.run("cluster", "balance")[0] == 0 and coordinated_group("probe")
+
     with contextlib.closing(cluster):
         cluster.start()
         cluster.must("topic", "create", "t", "-p", str(len(OFFSETS)), "-r", "3")
         cluster.wait_until_well()
+        # A broker that was slow to start may have won no election. After a stall, it receives no leadership for 30 s.
+        wait_until("the upgraded broker coordinates groups", is_balanced, seconds=120, interval=0.2, details=cluster.tail)
+
         expected = {}
         for requests in (outsider, classic_members, consumers):
             group = wait_for("a group of the upgraded broker", lambda requests=requests: coordinated_group(requests.__name__))
