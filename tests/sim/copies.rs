@@ -290,16 +290,21 @@ impl World {
         }
     }
 
-    /// Damage at the end of a file encloses earlier frames only once more are appended, which the scan after a fault cannot see.
+    /// Notes the frames that were enclosed after the last scan: by appends behind damage at the end of a file, or by a header
+    /// that a power cut has torn. They may have been written after that scan too.
     fn note_enclosed(&mut self, at: usize, id: PartitionId) {
         let Some(copies) = &mut self.copies else { return };
         for (_, replica, frame) in intact_batches(&self.hosts[at], &[id]) {
-            let key = (id, frame.header.base_offset.0, frame.header.term);
-            if frame.is_enclosed
-                && let Some(batch) = copies.batches.get_mut(&key)
-            {
-                batch.enclosed.insert(replica);
+            if !frame.is_enclosed {
+                continue;
             }
+            let key = (id, frame.header.base_offset.0, frame.header.term);
+            let batch = copies.batches.entry(key).or_insert_with(|| Batch {
+                end: frame.header.next_offset().0,
+                holders: BTreeSet::from([replica]),
+                ..Batch::default()
+            });
+            batch.enclosed.insert(replica);
         }
     }
 
