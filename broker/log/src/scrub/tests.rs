@@ -81,6 +81,18 @@ fn a_changed_bit_is_found_in_every_segment_and_every_part_of_a_frame() {
 }
 
 #[test]
+fn trimmed_damage_needs_no_acceptance() {
+    let mut rig = filled();
+    for (place, _) in &rig.frames(1)[..2] {
+        rig.damage(1, payload_at(*place) + 65, |bytes| bytes[0] ^= 4);
+    }
+    rig.log.set_log_start(Offset(4), Index(100));
+
+    scrub(&rig);
+    assert_eq!(rig.log.reader().unaccepted_damage(), [OffsetRange { first: Offset(4), last: Offset(5) }]);
+}
+
+#[test]
 fn a_file_that_is_gone_cut_short_or_unnamed_is_found() {
     for sequence in 1..=2 {
         let rig = filled();
