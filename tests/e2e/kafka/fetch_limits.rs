@@ -1,7 +1,7 @@
 //! How far a fetch reads: its limits in bytes, and the end of the log.
 
 use caudal_kafka::ErrorCode;
-use caudal_kafka::messages::{fetch, produce};
+use caudal_kafka::messages::{delete_records, fetch, produce};
 use caudal_proto::batch::{Codec, batches};
 use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
@@ -96,4 +96,20 @@ async fn an_offset_that_was_acknowledged_by_the_leader_is_in_range() {
         assert_eq!(counts(&client.answer::<fetch::Request>(12, read).await), [0; 3]);
     }
     assert_eq!(client.fetch("t", 0, 51, 0).await.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
+}
+
+/// With a log start in this response, `kcat -o -1000 -X auto.offset.reset=earliest` never reads a trimmed partition.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_out_of_range_returns_no_offsets() {
+    let (_stage, mut client) = filled().await;
+    let partitions = vec![delete_records::Partition { partition_index: 0, offset: 4 }];
+    let topics = vec![delete_records::Topic { name: "t".into(), partitions }];
+    client.ask(2, &delete_records::Request { topics, timeout_ms: 60_000 }).await;
+
+    let out_of_range = (ErrorCode::OFFSET_OUT_OF_RANGE, [-1; 3]);
+    for (offset, expected) in [(3, out_of_range), (11, out_of_range), (4, (ErrorCode::NONE, [4, 10, 10]))] {
+        let result = client.fetch("t", 0, offset, 0).await;
+        let offsets = [result.log_start_offset, result.last_stable_offset, result.high_watermark];
+        assert_eq!((result.error_code, offsets), expected, "offset {offset}");
+    }
 }

@@ -17,6 +17,9 @@ COUNTERS = dict(
     heartbeatIntervalMs=1, lastFetchTimestamp=-1, lastCaughtUpTimestamp=-1,
 )  # fmt: skip
 
+# By error code. After OFFSET_OUT_OF_RANGE, librdkafka takes these offsets instead of asking for them.
+READ_WITH_ERROR = {1: ("logStartOffset", "lastStableOffset", "highWatermark")}
+
 # The fields that identify an element of a list. The order of such lists has no meaning.
 KEYS = (
     *("name", "topic", "topicName", "resourceName", "groupId", "memberId", "user", "key", "topicId"),
@@ -55,7 +58,7 @@ def _keyed(items):
 
 
 def differences(kafka, caudal, path=""):
-    """Yields the path and both values of each field that differs. Clients do not read the fields next to an error."""
+    """Yields the path and both values of each field that differs. Next to an error, only the fields that clients read are compared."""
     if not (isinstance(kafka, dict) and isinstance(caudal, dict)):
         if kafka != caudal:
             yield path, _brief(kafka), _brief(caudal)
@@ -64,6 +67,9 @@ def differences(kafka, caudal, path=""):
             yield path + "/failure", kafka.get("failure", _brief(kafka)), caudal.get("failure", _brief(caudal))
     elif kafka.get("errorCode") or caudal.get("errorCode"):
         yield from differences(kafka.get("errorCode"), caudal.get("errorCode"), path + "/errorCode")
+        if kafka.get("errorCode") == caudal.get("errorCode"):
+            for field in READ_WITH_ERROR.get(kafka["errorCode"], ()):
+                yield from differences(kafka.get(field, ABSENT), caudal.get(field, ABSENT), f"{path}/{field}")
     else:
         for field in kafka | caudal:
             yield from differences(kafka.get(field, ABSENT), caudal.get(field, ABSENT), f"{path}/{field}")

@@ -208,6 +208,8 @@ fn result(found: PollResult, item: &Item) -> PartitionResult {
         PollResult::Batches(batches) => (ErrorCode::NONE, Records(batches)),
     };
     let (last_stable_offset, high_watermark, log_start_offset) = match &item.view {
+        // As in Kafka. librdkafka would reset to this log start, subtract the count of a tail offset from it, and fail forever.
+        Ok(_) if error_code == ErrorCode::OFFSET_OUT_OF_RANGE => (-1, -1, -1),
         Ok(view) => (view.last_stable().0, view.high_watermark().0, view.log_start().0),
         Err(_) => (-1, -1, -1),
     };
