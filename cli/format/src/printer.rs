@@ -76,6 +76,12 @@ impl Printer {
         Printer { null: text.into(), ..self }
     }
 
+    /// Whether the format is only a word, such as `JSON` or `csv`. A single letter is not one: scripts count records with it.
+    pub fn is_word(&self) -> bool {
+        let [Piece::Literal(text)] = self.pieces.as_slice() else { return false };
+        text.len() > 1 && text.iter().all(u8::is_ascii_alphabetic)
+    }
+
     /// Appends a record. With `escape`, its fields cannot control a terminal.
     pub fn print(&mut self, record: &View<'_>, escape: bool, out: &mut Vec<u8>) {
         self.printed += 1;

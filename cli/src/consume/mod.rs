@@ -18,7 +18,7 @@ mod script;
 
 use std::str::FromStr;
 
-use crate::context::Context;
+use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::format::Printer;
 use crate::interruptible;
@@ -128,6 +128,11 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         None if context.json => RecordForm::Json,
         None => RecordForm::Letters(Printer::new(r"%v\n").map_err(Failure::usage)?),
     };
+    if matches!(&form, RecordForm::Letters(printer) if printer.is_word()) {
+        tell(
+            "warning: --format has no field, so every record is printed as the same text: use json, or '%v\\n'",
+        );
+    }
     let form = match (form, &args.null) {
         (RecordForm::Letters(printer), Some(text)) => RecordForm::Letters(printer.with_null(text)),
         (form, _) => form,

@@ -160,6 +160,16 @@ fn a_range_with_swapped_times_causes_a_warning() {
 }
 
 #[test]
+fn a_format_that_is_only_a_word_causes_a_warning() {
+    let broker = Fixture::new().topic("t").broker();
+
+    for (format, warns) in [("JSON", true), ("csv", true), ("json", false), ("x", false), ("at%o", false)] {
+        let output = broker.run(format!("consume t -e -f {format}"));
+        assert_eq!((output.code, output.stderr.contains("has no field")), (0, warns), "{output:?}");
+    }
+}
+
+#[test]
 fn text_in_place_of_a_number_is_quoted_in_the_error() {
     let broker = Fixture::new().topic("t").broker();
     let error = broker.input("noon {}\n").fails(("produce t -f", [r"%d %v\n"]), 1);
