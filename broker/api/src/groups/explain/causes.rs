@@ -48,7 +48,7 @@ impl GroupHistory<'_> {
         let found = CAUSES.iter().filter_map(|(cause, finds)| Some((*cause, finds(self)?)));
         let mut found: Vec<(&str, String)> = found.collect();
         if found.first().is_none_or(|(cause, _)| *cause != "no_members") {
-            found.push(judge(self));
+            found.push(judge(self, !found.is_empty()));
         }
         // It is no cause of its own, because scripts know the causes.
         for text in [deleted_unread(self), no_commit(self)].into_iter().flatten() {
@@ -98,7 +98,7 @@ fn who(member: &v1::MemberDescription) -> String {
 }
 
 fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
-    let handles_anyway = || judge(seen).0 == "catching_up" || judge(seen).0 == "falling_behind";
+    let handles_anyway = || matches!(judge(seen, false).0, "catching_up" | "falling_behind");
     if !seen.now.members.is_empty() || (seen.kind() == v1::GroupKind::Offsets && handles_anyway()) {
         return None;
     }

@@ -19,8 +19,8 @@ struct Pace {
     unknown: i64,
 }
 
-/// The cause, and a sentence that explains it.
-pub(super) fn judge(seen: &GroupHistory<'_>) -> (&'static str, String) {
+/// The cause, and a sentence that explains it. If another cause was found, the sentence does not call the group healthy.
+pub(super) fn judge(seen: &GroupHistory<'_>, has_other_cause: bool) -> (&'static str, String) {
     let pace = measure(seen);
     let Pace { handled, came, waiting, oldest_ms, unknown } = pace;
     let per_second = |records: i64| records * 1000 / seen.before.ago_ms.max(1);
@@ -29,7 +29,8 @@ pub(super) fn judge(seen: &GroupHistory<'_>) -> (&'static str, String) {
         return ("caught_up", "No lag.".to_owned());
     }
     if oldest_ms <= UNDER_WAY_MS && unknown == 0 {
-        return ("caught_up", format!("The group is keeping up: {waits}."));
+        let verdict = if has_other_cause { "" } else { "The group is keeping up: " };
+        return ("caught_up", format!("{verdict}{waits}."));
     }
     if waiting == 0 || handled == 0 {
         let since = time(seen.before.ago_ms);
@@ -52,10 +53,9 @@ pub(super) fn judge(seen: &GroupHistory<'_>) -> (&'static str, String) {
     }
     let left_ms = i128::from(waiting) * i128::from(seen.before.ago_ms) / i128::from(handled - came);
     let left = time(i64::try_from(left_ms).unwrap_or(i64::MAX));
-    (
-        "catching_up",
-        format!("The group is healthy and catching up: {waits}; {rates}; about {left} remaining."),
-    )
+    let verdict =
+        if has_other_cause { "The total lag is shrinking" } else { "The group is healthy and catching up" };
+    ("catching_up", format!("{verdict}: {waits}; {rates}; about {left} remaining."))
 }
 
 fn measure(seen: &GroupHistory<'_>) -> Pace {

@@ -173,6 +173,21 @@ fn a_record_fails_again_and_again() {
 }
 
 #[test]
+fn a_group_that_waits_for_a_member_is_not_called_healthy() {
+    let holds = MemberDescription { releasing: some(&[0]), silent_ms: 8_000, ..member("a", &[]) };
+
+    // The first lag is recent, and the second one is old but shrinks.
+    for (committed, end) in [(0, 800), (20_000, 200_000)] {
+        let now = group(vec![holds.clone(), member("b", &[])], vec![partition(0, "a", committed, end)]);
+        let (cause, text) = said(&now, &[(0, end)]);
+
+        assert_eq!(cause, "releasing");
+        assert!(text.contains("records not committed yet"), "{text}");
+        assert!(!text.contains("keeping up") && !text.contains("healthy"), "{text}");
+    }
+}
+
+#[test]
 fn partitions_change_hands() {
     let mut now = group(vec![member("a", &[])], vec![partition(0, "", 5, 5)]);
     now.group.as_mut().unwrap().state = GroupState::Rebalancing.into();
