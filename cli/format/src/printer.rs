@@ -76,10 +76,11 @@ impl Printer {
         Printer { null: text.into(), ..self }
     }
 
-    /// Whether the format is only a word, such as `JSON` or `csv`. A single letter is not one: scripts count records with it.
+    /// Whether the format is only a word, such as `JSON` or `csv\n`. A single letter is not one: scripts count records with it.
     pub fn is_word(&self) -> bool {
         let [Piece::Literal(text)] = self.pieces.as_slice() else { return false };
-        text.len() > 1 && text.iter().all(u8::is_ascii_alphabetic)
+        let word = text.trim_ascii_end();
+        word.len() > 1 && word.iter().all(u8::is_ascii_alphabetic)
     }
 
     /// Appends a record. With `escape`, its fields cannot control a terminal.

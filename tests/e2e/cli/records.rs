@@ -163,7 +163,8 @@ fn a_range_with_swapped_times_causes_a_warning() {
 fn a_format_that_is_only_a_word_causes_a_warning() {
     let broker = Fixture::new().topic("t").broker();
 
-    for (format, warns) in [("JSON", true), ("csv", true), ("json", false), ("x", false), ("at%o", false)] {
+    for (format, warns) in [("JSON", true), (r"json\n", true), ("json", false), ("x", false), ("at%o", false)]
+    {
         let output = broker.run(format!("consume t -e -f {format}"));
         assert_eq!((output.code, output.stderr.contains("has no field")), (0, warns), "{output:?}");
     }
