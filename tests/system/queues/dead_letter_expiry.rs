@@ -17,7 +17,8 @@ async fn the_expiry_of_dead_letters_is_announced_and_then_reported_until_a_redri
     let lease = setup.receive("q", 9).await;
     setup.settle("q", &lease, 0..=3, v1::Outcome::Reject).await;
     stage.ok("topic alter dead --set retention.ms=1h");
-    let queue = setup.until("q", |it| it.dead_letters == Some(4)).await;
+    // A record counts as lag until its dead letter has been acknowledged, which is after the letter becomes visible.
+    let queue = setup.until("q", |it| it.dead_letters == Some(4) && it.lag == Some(0)).await;
     assert_eq!(kinds(&queue), ["dead_letters", "dead_letters_expiring", "no_lag"]);
     let expire_ms = queue.dead_letters_expire_ms.unwrap();
     assert_eq!((expire_ms - queue.queue.unwrap().created_ms) / 3_600_000, 1);
