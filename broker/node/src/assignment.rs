@@ -71,6 +71,11 @@ impl Node {
             && (catalog.is_gone(id.topic) || replica.is_some_and(moved_away))
     }
 
+    /// The replica of a partition that is assigned to this shard, whether or not it runs.
+    pub fn assigned_replica(&self, id: PartitionId) -> Option<ReplicaId> {
+        Some(self.partitions.get(&id)?.placement().here)
+    }
+
     /// Stops the replica here.
     fn forget(&mut self, id: PartitionId) {
         if let Some(mut gone) = self.partitions.remove(&id) {

@@ -58,6 +58,8 @@ pub struct Alone<'a> {
     pub identity: &'a Identity,
     /// By shard.
     pub logs: &'a [Logs],
+    /// The replicas that have a tombstone in the meta log.
+    pub deleted: BTreeMap<PartitionId, ReplicaId>,
     /// The system's time.
     pub now_ms: i64,
 }
@@ -68,7 +70,8 @@ impl Alone<'_> {
     pub fn what_is_left(&self) -> Option<(String, Catalog)> {
         let catalog = self.catalog()?;
         let lost = why_lost(&**self.fs, self.root, self.identity.control, self.logs);
-        let why = lost.or_else(|| self.unexplained_log(&catalog));
+        let why =
+            lost.or_else(|| self.unexplained_log(&catalog)).or_else(|| self.unexplained_deletion(&catalog));
         Some((why?, catalog))
     }
 
@@ -84,6 +87,14 @@ impl Alone<'_> {
             }
         }
         None
+    }
+
+    /// Only a command deletes a log, too. A replica that is deleted can never be opened again.
+    fn unexplained_deletion(&self, catalog: &Catalog) -> Option<String> {
+        let is_listed = |(id, deleted): (&PartitionId, &ReplicaId)| {
+            catalog.placement_of(*id).is_some_and(|it| it.all().any(|(_, replica)| replica <= *deleted))
+        };
+        self.deleted.iter().any(is_listed).then(|| "it lists replicas that were deleted".to_owned())
     }
 
     /// Writes the new generation, and the record that refers to it.

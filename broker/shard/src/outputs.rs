@@ -64,7 +64,10 @@ impl Shard {
                 self.delete(partition, replica);
                 self.logs.forget_if_absent(&partition);
             }
-            Output::RemoveLeftovers(catalog) => self.remove_leftovers(&catalog),
+            Output::RemoveLeftovers(catalog) => {
+                self.remove_leftovers(&catalog);
+                self.report_deleted_replicas(now);
+            }
             Output::SetLogStart { partition, offset, applied } => {
                 self.set_log_start(partition, offset, applied)
             }
@@ -80,6 +83,20 @@ impl Shard {
             }
         }
         Ok(())
+    }
+
+    /// While a start replays the control log, a deleted replica is skipped, because the command that deletes it follows. One that
+    /// is still assigned afterwards is lost.
+    fn report_deleted_replicas(&mut self, now: Now) {
+        let mut lost = self.deleted.clone();
+        lost.retain(|partition, deleted| {
+            self.node.assigned_replica(*partition).is_some_and(|it| it <= *deleted)
+        });
+        for partition in lost.into_keys() {
+            let why =
+                "this broker has deleted the replica, but the cluster metadata still lists it".to_owned();
+            self.log_event(now, partition, LogEvent::Lost { why, durable: Index(0), term: Term(0) });
+        }
     }
 
     /// These outputs close a log, and may open it again from the disk.

@@ -130,7 +130,7 @@ impl Start {
         identity: &Identity,
         now_ms: i64,
     ) -> Result<(MetaLog, Control), StartError> {
-        let alone = Alone { fs: &self.fs, root: &self.root, identity, logs, now_ms };
+        let alone = Alone { fs: &self.fs, root: &self.root, identity, logs, deleted: meta.deleted(), now_ms };
         let Some((why, catalog)) = alone.what_is_left() else {
             return match why_lost(&*self.fs, &self.root, identity.control, logs) {
                 // Nothing is lost: a newer release wrote the log, or this user may not read it.

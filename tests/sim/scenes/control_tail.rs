@@ -184,3 +184,25 @@ fn a_group_follows_a_catalog_whose_revision_has_gone_back() {
     add_partition(&mut world);
     expect_new_partition(&mut world, &member);
 }
+
+#[test]
+fn a_topic_stays_deleted_after_the_command_that_deleted_it_is_lost() {
+    let mut world = single_broker();
+    let id = world.create_alone(2)[0];
+    world.pulses(30);
+    lose_commands_of(&mut world, |world| {
+        let request = Request::DeleteTopics { names: vec!["alone".into()], validate_only: false };
+        world.ask_control(Waiting::Other, request);
+        world.pulses(3);
+    });
+    world.hosts[0].control_ruined = true;
+    restart(&mut world);
+
+    assert!(catalog(&world).is_gone(id.topic));
+    assert!(
+        world.hosts[0].fs.exists(&paths::rebuilt_path(root())).expect("a disk"),
+        "health reports this note"
+    );
+    assert_eq!(world.agreement.disagreement(&world.hosts), None);
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}

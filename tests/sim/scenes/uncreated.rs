@@ -78,3 +78,28 @@ fn a_broker_that_was_reverted_to_an_older_copy_reports_the_replicas_that_it_lack
     let problems = world.replica_problems(at, id).join("\n");
     assert!(problems.contains("lost its data") && problems.contains("cluster recover"), "{problems}");
 }
+
+#[test]
+fn a_deleted_replica_that_is_still_assigned_is_reported_and_replaced() {
+    let (mut world, id) = (three(false), partition_id(0));
+    let at = (world.leader(id).expect("a leader") + 1) % 3;
+    let before = world.probe(at, id).expect("a replica").replica;
+    assert!(world.write_back(at));
+    world.crash_as(at, Crash::ProcessDies);
+
+    let mut meta =
+        MetaLog::open_with(world.hosts[at].fs.clone(), Path::new(ROOT), META_BYTES).expect("a meta log");
+    meta.append(&[MetaChange { partition: id, what: MetaField::Removed }]).expect("a disk that works");
+    meta.sync().expect("a disk that works");
+    drop(meta);
+
+    world.start(at);
+    world.pulses(200);
+    let reports = std::mem::take(&mut world.wrong);
+    assert!(
+        !reports.is_empty() && reports.iter().all(|it| it.contains("has deleted the replica")),
+        "{reports:?}"
+    );
+    assert!(world.probe(at, id).is_some_and(|probe| probe.replica > before));
+    assert_eq!(world.agreement.disagreement(&world.hosts), None);
+}
