@@ -248,8 +248,8 @@ build_named_tests() {
     if [ -e "$scratch/named-tests" ]; then return; fi
     cargo test --locked --workspace --test system --test service --no-run --quiet \
         --message-format json-render-diagnostics >"$scratch/named-tests" ||
-        die "the system suite does not compile. If the error is in a program of a release, users who upgrade caudal-client get it" \
-            "too: leave the program as it is, and see docs/internals/releases.md"
+        die "the system suite does not compile. If the error is in tests/compat/programs/, users who upgrade caudal-client get it" \
+            "too: see docs/internals/releases.md"
 }
 
 # The binaries that `cargo test --workspace` builds, for all scripts. Built by package, they would be compiled again.

@@ -18,8 +18,8 @@ const READERS_FILES: &[&str] = &["billing.py", "billing/Cargo.toml", "src/main.r
 pub(crate) fn missing_paths(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
     // The samples of this very test name pages that must not exist.
-    // The frozen files of releases name pages where they were then.
-    let is_exempt = |path: &str| path.starts_with("tests/tidy") || path.starts_with("tests/compat/releases/");
+    // The frozen programs name pages where they were then.
+    let is_exempt = |path: &str| path.starts_with("tests/tidy") || path.starts_with("tests/compat/programs/");
     for source in sources.iter().filter(|s| !is_exempt(&s.path)) {
         let document = (source.path.ends_with(".md") && !source.path.contains('/')) || in_docs(source);
         for (at, line) in source.text.lines().enumerate() {

@@ -4,9 +4,6 @@ use crate::source::Source;
 
 const CHECKED: [&str; 5] = ["cli/tests/", "tests/compat/", "tests/e2e/", "tests/support/", "tests/system/"];
 
-/// The programs of releases cannot change.
-const FROZEN: &str = "tests/compat/releases/";
-
 /// What a test must not contain, and what to use instead.
 const BANNED: [(&str, &str); 5] = [
     ("sleep(", "use `wait::until`; `wait::pause` paces a load or chooses the moment of a fault"),
@@ -18,8 +15,7 @@ const BANNED: [(&str, &str); 5] = [
 
 /// Every use of these.
 pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
-    let is_checked =
-        |path: &str| CHECKED.iter().any(|start| path.starts_with(start)) && !path.starts_with(FROZEN);
+    let is_checked = |path: &str| CHECKED.iter().any(|start| path.starts_with(start));
     let mut found = Vec::new();
     for source in sources.iter().filter(|source| is_checked(&source.path)) {
         for (at, line) in source.code.lines().enumerate() {
@@ -32,11 +28,8 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
 }
 
 #[test]
-fn only_the_tests_that_can_change_are_checked() {
+fn only_the_tests_of_real_processes_are_checked() {
     let code = "tokio::time::sleep(moment).await; // sleep(\n#[tokio::test]\nCommand::new(binary())";
     let count = |path| breaches(&[Source::new(path, code)]).len();
-    assert_eq!(
-        ["tests/system/a.rs", "tests/compat/releases/a/b.rs", "client/src/a.rs"].map(count),
-        [3, 0, 0]
-    );
+    assert_eq!(["tests/system/a.rs", "client/src/a.rs"].map(count), [3, 0]);
 }
