@@ -55,6 +55,7 @@ async fn an_indexed_active_segment_keeps_its_records_and_producers() {
         assert!(has_active_index(&data), "the segment rolled before the kill: record the archive again");
         let saved: Vec<String> = serde_json::from_value(fixture.saved["records"].clone()).unwrap();
         let mut site = Site::start(&data, None);
+        fixture.compare("broker", &site, &[]).await;
         for start in [saved.len() / 2, 0] {
             assert_eq!(checksums(&site, start), saved[start..]);
         }

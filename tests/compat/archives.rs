@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use caudal_harness::environment;
+use caudal_harness::{Cli, environment};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -14,12 +14,21 @@ pub(crate) struct Fixture {
     pub(crate) path: PathBuf,
     /// What the release's clients saw when it was written.
     pub(crate) saved: Value,
+    release: Release,
+    name: String,
     _directory: TempDir,
+}
+
+impl Fixture {
+    /// [`Release::compare`] for one of the archive's brokers or clusters, before the test changes it.
+    pub(crate) async fn compare(&self, label: &str, brokers: &Cli, omitted: &[&str]) {
+        self.release.compare(&format!("{}.{label}", self.name), brokers, omitted).await;
+    }
 }
 
 /// If a release is being recorded, keeps the directory that `write` fills as `NAME.tar.gz`, and its result as `NAME.json`.
 pub(crate) async fn record(name: &str, write: impl AsyncFnOnce(&Path) -> Value) {
-    let Some(release) = releases::to_record() else { return };
+    let Some(release) = releases::lacking(name) else { return };
     let directory = tempfile::tempdir().unwrap();
     let saved = write(&directory.path().join(name)).await;
     release.pack(directory.path(), name);
@@ -37,7 +46,13 @@ pub(crate) fn fixtures(name: &str) -> impl Iterator<Item = Fixture> {
         let directory = tempfile::tempdir().unwrap();
         release.unpack(directory.path(), name);
         let saved = serde_json::from_str(&release.lines(&format!("{name}.json")).concat()).unwrap();
-        Fixture { path: directory.path().join(name), saved, _directory: directory }
+        Fixture {
+            path: directory.path().join(name),
+            saved,
+            release,
+            name: name.to_owned(),
+            _directory: directory,
+        }
     })
 }
 

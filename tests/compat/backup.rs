@@ -6,6 +6,7 @@ use caudal_client::{Client, QueueOffset, QueuePosition};
 use serde_json::{Value, json};
 
 use crate::compat::archives;
+use crate::compat::contents::NEW_CLUSTER;
 use crate::compat::secured::{PASSWORD, dummy_key};
 use crate::compat::site::{Site, assert_includes};
 use crate::compat::written::{self, GROUP};
@@ -105,6 +106,7 @@ async fn every_run_of_a_backup_is_restored_and_another_run_is_added() {
     for fixture in archives::fixtures(ARCHIVE) {
         let (directory, states) = (&fixture.path, fixture.saved.as_array().unwrap());
         let restored = restore(directory, "latest", 3, &states[2]).await;
+        fixture.compare("restored", &restored, NEW_CLUSTER).await;
         let authority = restored.ok("security authority");
         let billing = Client::builder(restored.broker.address()).authority(authority.trim());
         let billing = billing.password("billing", PASSWORD).connect().await.unwrap();
@@ -113,6 +115,7 @@ async fn every_run_of_a_backup_is_restored_and_another_run_is_added() {
         assert_eq!(restored.consume("--queue jobs"), "4:c=3 7:f=6 9:h=8 10:third=3 11:new=4");
 
         let source = start(directory, "source");
+        fixture.compare("source", &source, &[]).await;
         source.produce("orders -p 1", "fourth=4");
         source.produce("prices", "apple=");
         let expected = state(&source).await;

@@ -65,6 +65,7 @@ async fn the_balancer_keeps_its_settings_and_pins() {
     for fixture in archives::fixtures(ARCHIVE) {
         for stage in STAGES {
             let (mut site, mut expected) = (start(&fixture.path, stage), fixture.saved[stage].clone());
+            fixture.compare(stage, &site, &[]).await;
             assert_includes(&state(&site).await, &expected);
 
             site.ok("cluster balancer resume");

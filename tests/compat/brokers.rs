@@ -8,6 +8,8 @@ use caudal_harness::{Broker, Cli, wait};
 use caudal_tests::sdk;
 use serde_json::Value;
 
+use crate::compat::site::RETAINING;
+
 /// Where the brokers of the cluster hear each other. Their folders say so, and a cluster that is started again must be
 /// found there: on addresses of this machine alone that nothing else uses.
 const PEERS: [&str; 3] = ["127.83.61.1:17172", "127.83.61.2:17172", "127.83.61.3:17172"];
@@ -41,7 +43,7 @@ impl Brokers {
         let folder = folder.join(kind.name());
         std::fs::create_dir_all(&folder).unwrap();
         if kind == Kind::Alone {
-            let settings = [&["kafka.listen=127.0.0.1:0"], more].concat();
+            let settings = [&["kafka.listen=127.0.0.1:0"], &RETAINING[..], more].concat();
             return Brokers { all: vec![Broker::start(&folder.join("1"), &settings).unwrap()], _turn: None };
         }
         let turn = wait_for_turn();
@@ -95,7 +97,7 @@ pub(crate) fn start_members(directory: &Path, numbers: &[usize], more: &[&str]) 
         let peer = format!("peer.listen={}", PEERS[number - 1]);
         let seeds = format!("cluster.seeds={}", PEERS.join(","));
         let rack = format!("node.rack=rack-{number}");
-        let settings = [&[peer.as_str(), seeds.as_str(), rack.as_str()], more].concat();
+        let settings = [&[peer.as_str(), seeds.as_str(), rack.as_str()], &RETAINING[..], more].concat();
         Broker::start(&directory.join(number.to_string()), &settings).unwrap()
     };
 

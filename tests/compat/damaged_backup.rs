@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::compat::archives;
 use crate::compat::backup::backup;
+use crate::compat::contents::NEW_CLUSTER;
 use crate::compat::site::{Site, assert_includes};
 
 const ARCHIVE: &str = "damaged-backup";
@@ -55,6 +56,7 @@ async fn a_run_with_a_damaged_partition_is_restored_and_names_the_loss() {
         assert_eq!(backup(&site, &fixture.path, "verify")["incomplete_runs"], json!([2]));
         let warnings = backup(&site, &fixture.path, "restore")["warnings"].to_string();
         assert!(warnings.contains("damaged"), "{warnings}");
+        fixture.compare("restored", &site, NEW_CLUSTER).await;
         for topic in ["cold", "plain"] {
             assert_includes(&site.records(topic), &fixture.saved[topic]);
         }

@@ -37,6 +37,7 @@ async fn opens_whole_and_goes_on(kind: Kind) {
             release.commit
         );
         all_there(&broken, kept.iter(), &holdings::of(&brokers).await);
+        release.compare(kind.name(), &brokers.all[0], &[]).await;
         kafka_groups::continue_all(&brokers).await;
         go_on(&brokers.addresses()).await;
         let mut grown = holdings::of(&brokers).await;
@@ -54,7 +55,7 @@ async fn opens_whole_and_goes_on(kind: Kind) {
 
 /// Writes what a new release leaves behind, where one is to be recorded.
 async fn record(kind: Kind) {
-    let Some(release) = releases::to_record() else { return };
+    let Some(release) = releases::lacking(kind.name()) else { return };
     let folder = tempfile::tempdir().unwrap();
     match kind {
         Kind::Alone => written::alone::write(folder.path()).await,

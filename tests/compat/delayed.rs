@@ -8,12 +8,19 @@ use serde_json::{Value, json};
 
 use crate::compat::archives;
 use crate::compat::backup::backup;
+use crate::compat::contents::NEW_CLUSTER;
 use crate::compat::site::{Site, assert_includes};
 
 const ARCHIVE: &str = "delayed";
 
 /// Long enough for the backup and the kill to come first. The test that follows a recording waits this long.
 const SOON: &str = "+45s";
+
+/// What the delivery of the overdue record changes as soon as a broker starts.
+const FORWARDED: &[&str] = &["records tasks:1 ", "records timer.waiting:", "progress timer timer.waiting:"];
+
+/// The list of discarded dead letters has the id of their topic, which a restore changes.
+const DISCARDS: &str = "queue timer caudal.redrive=";
 
 /// The partition, key, value and headers of each record of the target. A set, because a delivery may be repeated.
 fn delivered(site: &Site) -> BTreeSet<String> {
@@ -80,9 +87,11 @@ async fn waiting_records_are_delivered_when_they_are_due() {
         let restored = Site::start(&fixture.path.join("restored"), None);
         backup(&restored, &fixture.path, "restore");
         assert_continues(&restored, &fixture.saved);
+        fixture.compare("restored", &restored, &[FORWARDED, NEW_CLUSTER, &[DISCARDS]].concat()).await;
 
         let mut site = Site::start(&fixture.path.join("1"), None);
         assert_continues(&site, &fixture.saved);
+        fixture.compare("broker", &site, FORWARDED).await;
         assert_includes(&site.json("queue dead-letters timer"), &fixture.saved["dead_letters"]);
 
         // Only a topic that is still marked as an input accepts a delivery time.

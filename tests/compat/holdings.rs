@@ -75,7 +75,7 @@ async fn groups(admin: &Admin, lines: &mut Vec<String>) {
 }
 
 /// Brokers that came back at other addresses may not have told each other yet.
-async fn all_groups(admin: &Admin) -> Vec<GroupSummary> {
+pub(crate) async fn all_groups(admin: &Admin) -> Vec<GroupSummary> {
     let listing = async || wait::that(admin.list_groups().await?, |groups| groups.errors.is_empty());
     wait::until_async("every coordinator lists its groups", listing).await.groups
 }
@@ -127,7 +127,7 @@ fn content(record: &batch::Record) -> String {
     line
 }
 
-fn shown(text: Option<&[u8]>) -> String {
+pub(crate) fn shown(text: Option<&[u8]>) -> String {
     let Some(text) = text else { return "null".to_owned() };
     match text.get(..SHOWN_BYTES_MAX) {
         Some(begin) => {

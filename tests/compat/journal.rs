@@ -92,6 +92,7 @@ async fn records_that_are_only_in_the_journal_are_replayed() {
         }
 
         let mut site = Site::start(&data, None);
+        fixture.compare("broker", &site, &[]).await;
         assert_includes(&site.records("wide"), &fixture.saved["records"]);
         assert!(site.run("topic describe deleted").code != 0);
 

@@ -47,6 +47,8 @@ async fn an_unfinished_migration_continues_and_finishes() {
     archives::record(ARCHIVE, write).await;
     for fixture in archives::fixtures(ARCHIVE) {
         let [source, mut target] = start(&fixture.path);
+        fixture.compare("source", &source, &[]).await;
+        fixture.compare("target", &target, &[]).await;
         assert_includes(&state(&target).await, &fixture.saved);
         let rejected = target.input("early\n").fails("produce orders", 1);
         assert!(rejected.contains("import"), "{rejected}");

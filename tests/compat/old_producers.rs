@@ -39,6 +39,7 @@ async fn the_records_of_old_producers_are_kept_and_continued() {
     for fixture in archives::fixtures(ARCHIVE) {
         let site = Site::start(&fixture.path.join("1"), None);
         site.wait_until_usable();
+        fixture.compare("broker", &site, &[]).await;
         assert_includes(&site.records("logs"), &fixture.saved);
 
         produce(&site, 9).await;

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::compat::archives;
 use crate::compat::backup::backup;
+use crate::compat::contents::NEW_CLUSTER;
 use crate::compat::schemas::{self, register};
 use crate::compat::site::{Site, assert_includes};
 
@@ -63,12 +64,13 @@ async fn write(directory: &Path) -> Value {
 }
 
 /// Restores a run into a new cluster.
-async fn restore(directory: &Path, run: usize, expected: &Value) {
+async fn restore(directory: &Path, run: usize, expected: &Value) -> Site {
     let site = Site::start(&directory.join(format!("run-{run}")), None);
     backup(&site, directory, &format!("restore --run {run}"));
     assert_includes(&state(&site).await, expected);
     let rejected = site.input("invalid\n").fails("produce orders", 1);
     assert!(rejected.contains("schema"), "{rejected}");
+    site
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,10 +79,12 @@ async fn a_pruned_backup_is_restored_with_its_schemas_extended_and_pruned_again(
     for fixture in archives::fixtures(ARCHIVE) {
         let directory = &fixture.path;
         let mut source = Site::start(&directory.join("source"), None);
+        fixture.compare("source", &source, &[]).await;
         assert_includes(&backup(&source, directory, "list")["runs"], &json!([{"run": 2}, {"run": 3}]));
         backup(&source, directory, "verify");
         restore(directory, 2, &fixture.saved[0]).await;
-        restore(directory, 3, &fixture.saved[1]).await;
+        let restored = restore(directory, 3, &fixture.saved[1]).await;
+        fixture.compare("restored", &restored, NEW_CLUSTER).await;
 
         add_version(&source, &[ID, NOTE, PAID]).await;
         produce(&source, r#"{"id": 4, "paid": true}"#);

@@ -21,30 +21,30 @@ const INTACT: usize = 3;
 const QUARANTINED: &str = "quarantined";
 /// Its replica on `DAMAGED` has been repaired. Only the meta log shows that the end may be missing.
 const DOUBTFUL: &str = "doubtful";
-/// Its record 1 was corrupt on every broker, and a loss entry has replaced it.
+/// Its record 1 was corrupt on every broker, and a loss entry has replaced it. From 0.8.0 on, the loss is accepted.
 const LOST: &str = "lost";
 
 fn start(directory: &Path, numbers: &[usize]) -> Vec<Broker> {
     start_members(directory, numbers, &["shards=1"])
 }
 
-fn value(topic: &str, offset: i64) -> String {
+pub(crate) fn value(topic: &str, offset: i64) -> String {
     format!("value-{topic}-{offset}")
 }
 
 /// Writes each record as a batch of its own.
-fn produce(broker: &Broker, topic: &str, offsets: &[i64]) {
+pub(crate) fn produce(broker: &Broker, topic: &str, offsets: &[i64]) {
     for offset in offsets {
         broker.input(value(topic, *offset)).ok(["produce", topic, "-z", "none"]);
     }
 }
 
 /// What `caudal consume` prints for these records.
-fn lines(topic: &str, offsets: &[i64]) -> String {
+pub(crate) fn lines(topic: &str, offsets: &[i64]) -> String {
     offsets.iter().map(|offset| value(topic, *offset) + "\n").collect()
 }
 
-fn wait_until_healthy(broker: &Broker) {
+pub(crate) fn wait_until_healthy(broker: &Broker) {
     wait::until("the cluster is healthy", || Ok(broker.run("cluster health").success()?));
 }
 
@@ -80,6 +80,12 @@ fn write_loss(directory: &Path) {
             wait::that(holding(broker.data(), &value(LOST, 1)[1..]), Vec::is_empty)
         });
     }
+    wait::until("the loss is accepted", || {
+        wait::contains(
+            brokers[0].run(format!("cluster accept-loss {LOST}:0 --yes")).stderr,
+            "accepted the loss",
+        )
+    });
     produce(&brokers[0], LOST, &[3]);
     wait_until_stored(&brokers, None, &value(LOST, 3));
 }
@@ -144,6 +150,7 @@ async fn damaged_replicas_wait_for_the_intact_one_and_are_repaired() {
         }
 
         brokers.extend(start(&fixture.path, &[INTACT]));
+        fixture.compare("cluster", &brokers[0], &[]).await;
         for topic in [QUARANTINED, DOUBTFUL] {
             assert_eq!(brokers[0].ok(["consume", topic, "-e"]), fixture.saved[topic].as_str().unwrap());
             produce(&brokers[0], topic, &[5]);

@@ -27,6 +27,11 @@ pub(crate) fn to_record() -> Option<Release> {
     Some(release)
 }
 
+/// The release that is to be recorded, unless it has this archive already.
+pub(crate) fn lacking(archive: &str) -> Option<Release> {
+    to_record().filter(|release| !release.has_archive(archive))
+}
+
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/releases")
 }

@@ -196,6 +196,7 @@ async fn data_of_a_secured_broker_keeps_its_users_and_acls() {
         let kept = release.lines("secured.txt");
         let broken = format!("an upgrade from release {} changes users, ACLs or records", release.commit);
         all_there(&broken, kept.iter(), &secured.holdings().await);
+        release.compare(ARCHIVE, &secured.broker, &[]).await;
         secured.add_user().await;
         secured.broker.kill().unwrap();
         secured.broker.restart().unwrap();
@@ -225,7 +226,7 @@ fn data_of_a_secured_broker_does_not_start_without_its_key() {
 
 /// Writes the archive of a new release, if one is to be recorded.
 async fn record() {
-    let Some(release) = releases::to_record() else { return };
+    let Some(release) = releases::lacking(ARCHIVE) else { return };
     let directory = tempfile::tempdir().unwrap();
     written::secured::write(directory.path()).await;
     release.pack(directory.path(), ARCHIVE);

@@ -14,6 +14,9 @@ use tonic::{Code, Response, Status};
 /// A thousand years in milliseconds, for settings that cannot be unlimited. Fixtures must not expire.
 pub(crate) const FOREVER_MS: i64 = 1000 * 365 * 24 * 3_600_000;
 
+/// Settings with which the idle groups and transactional ids of an archive do not expire.
+pub(crate) const RETAINING: [&str; 2] = ["offset_retention=36500d", "transactional_id_retention=36500d"];
+
 /// A cluster of one broker. Dropping it kills the broker.
 pub(crate) struct Site {
     pub(crate) broker: Broker,
@@ -38,6 +41,7 @@ impl Site {
         let key_setting = key.as_ref().map(KeyFile::setting);
         let mut settings = vec!["shards=1", "kafka.listen=127.0.0.1:0", "kinesis.listen=127.0.0.1:0"];
         settings.extend(key_setting.as_deref());
+        settings.extend(RETAINING);
         settings.extend(more);
         Site { broker: Broker::start(data, &settings).unwrap() }
     }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::compat::archives::{self, Fixture};
+use crate::compat::contents::NEW_CLUSTER;
 use crate::compat::schemas::{register, registry};
 use crate::compat::site::{Site, assert_includes};
 use crate::compat::written::snapshot_control_partition;
@@ -125,6 +126,7 @@ async fn continue_uploads(site: &mut Site) {
 async fn a_tiered_topic_is_read_from_its_store_and_uploads_continue() {
     for fixture in fixtures().await {
         let mut site = start(&fixture.path, "1", "100ms");
+        fixture.compare("broker", &site, &[]).await;
         assert_includes(&site.records("events"), &fixture.saved["records"]);
         let uncommitted = site.consume("events -p 1 -n 1 --isolation uncommitted");
         assert_eq!(uncommitted, "0:null=aborted");
@@ -139,6 +141,7 @@ async fn a_new_cluster_recovers_a_tiered_topic_from_its_store() {
         let mut site = start(&fixture.path, "new", "100ms");
         // Without `--force`, the result would depend on the age of the archive.
         site.ok("remote recover events --force --yes");
+        fixture.compare("recovered", &site, NEW_CLUSTER).await;
         assert_includes(&site.records("events"), &fixture.saved["uploaded"]);
         // Release 0.4.0 exported no schemas.
         if let Some(saved) = fixture.saved.get("registry") {

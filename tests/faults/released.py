@@ -14,7 +14,7 @@ from testbed import lifeline
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 
 # The highest format level of each release.
-LEVELS = {"3830496": 1, "aeaf50a": 2, "304e1a6": 3, "b747525": 4, "64686283": 4, "50f61259": 4, "a7338467": 4}
+LEVELS = {"3830496": 1, "aeaf50a": 2, "304e1a6": 3, "b747525": 4, "64686283": 4, "50f61259": 4, "a7338467": 4, "e86c07d3": 4}
 
 
 def releases(since_level=1, until_level=math.inf):

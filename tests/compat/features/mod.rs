@@ -69,6 +69,10 @@ async fn upgrade(feature: &str, test: impl AsyncFn(&mut Site, &str, &Value)) {
     RECORDED.get_or_init(|| archives::record(ARCHIVE, write)).await;
     for fixture in archives::fixtures(ARCHIVE) {
         let mut site = Site::start(&fixture.path.join("1"), None);
+        // One of the tests is enough.
+        if feature == "compaction" {
+            fixture.compare("broker", &site, &[]).await;
+        }
         for stage in STAGES {
             test(&mut site, stage, &fixture.saved[stage][feature]).await;
         }

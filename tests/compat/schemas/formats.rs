@@ -135,6 +135,7 @@ pub(super) async fn write(site: &Site) -> Value {
 async fn the_registry_keeps_its_ids_versions_and_settings() {
     for fixture in super::fixtures().await {
         let (mut site, saved) = (Site::start(&fixture.path.join("1"), None), &fixture.saved["formats"]);
+        fixture.compare("broker", &site, &[]).await;
         assert_eq!(register_all(&site).await, saved["ids"], "a known schema keeps its id");
         assert_eq!(registry(&site).await, saved["registry"]);
 
