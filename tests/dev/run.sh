@@ -15,6 +15,6 @@ export NODE_PATH=$scratch/node_modules
 mkdir "$scratch/stubs"
 "$scratch/venv/bin/python" -m grpc_tools.protoc -I "$root/proto" \
     --python_out="$scratch/stubs" --grpc_python_out="$scratch/stubs" "$root"/proto/caudal/v1/*.proto
-PYTHONPATH=$scratch/stubs:$root/examples/python "$CAUDAL_BIN" dev -- "$scratch/venv/bin/pytest" "$here" -m "not long" "$@"
+PYTHONPATH=$scratch/stubs "$CAUDAL_BIN" dev -- "$scratch/venv/bin/pytest" "$here" -m "not long" "$@"
 # The tests of the gRPC guide start their own brokers, and share only the installed packages.
 if [ $# -eq 0 ]; then VENV=$scratch/venv "$here/../grpc/run.sh"; fi

@@ -15,7 +15,7 @@ def prepare(caudal, code, name):
     """Gives an example its own topic and group, and fills the topic."""
     caudal("topic", "create", name, "-p", "3")
     caudal("produce", name, "-k", "first", stdin="\n".join(NUMBERS))
-    return re.sub(r'"(greetings|(\w+-)?readers|billing)"', f'"{name}"', with_dev_addresses(code))
+    return re.sub(r'"(greetings|(\w+-)?readers)"', f'"{name}"', with_dev_addresses(code))
 
 
 def assert_nothing_skipped(caudal, name, command):
@@ -29,12 +29,10 @@ def assert_nothing_skipped(caudal, name, command):
     return [value for value in rest if value.isdigit()]
 
 
-@pytest.mark.parametrize(("consumer", "page"), [("KafkaConsumer", "docs/guides/clients.md"), ("Member", "examples/python/README.md")])
-def test_python_skips_nothing(caudal, consumer, page):
-    [code] = blocks(page, "python")
-    code = prepare(caudal, code, consumer)
+def test_python_skips_nothing(caudal):
+    code = prepare(caudal, block("clients", "python"), "python")
     failing = "def handle(value):\n    assert value != b'250', 'the handler failed'\n    print(value.decode())"
-    assert_nothing_skipped(caudal, consumer, [sys.executable, "-c", replace(code, "handle = print", failing)])
+    assert_nothing_skipped(caudal, "python", [sys.executable, "-c", replace(code, "handle = print", failing)])
 
 
 def test_java_skips_nothing(caudal, tmp_path):

@@ -10,13 +10,12 @@ import time
 
 from caudal.v1 import fetch_pb2, queue_pb2
 from caudal.v1.queue_pb2_grpc import QueueServiceStub
-from caudal_client import Cluster
-from caudal_login import Login
 
 from testbed import PATIENCE, Broken
 from tests.pubsub.history import NACK, History, data_of
+from tests.soak.any_broker import AnyBroker
 from tests.soak.schema_load import kafka_producer
-from tests.soak.site import USER
+from tests.soak.site import USER, basic_login
 from tests.soak.workload import Workload, Writes
 
 TOPIC, DEAD, QUEUE = "tasks", "dead", "jobs"
@@ -42,7 +41,8 @@ class QueueLoad(Workload):
         self.producer, addresses = kafka_producer(site, enable_idempotence=True), site.addresses("grpc").split(",")
         self.producing = self.repeat(self.produce, 0.1)
         for name, order in (("first", addresses), ("second", addresses[::-1])):
-            self.repeat(functools.partial(self.work, name, Cluster(*order, patience=15, login=Login(USER))), 0.2, until=self.drained)
+            brokers = AnyBroker(site.stack, QueueServiceStub, order, site.ca.read_bytes(), basic_login(USER))
+            self.repeat(functools.partial(self.work, name, brokers), 0.2, until=self.drained)
 
     def report(self, *words):
         with self.lock:
@@ -64,11 +64,11 @@ class QueueLoad(Workload):
         self.producer.produce(TOPIC, task, key, on_delivery=delivered)
         self.producer.poll(0)
 
-    def work(self, name, cluster):
+    def work(self, name, brokers):
         request = queue_pb2.ReceiveRequest(queue=QUEUE, receiver=name, max_records=50, max_wait_ms=1000, format=fetch_pb2.FETCH_FORMAT_RECORDS)
         requested_at, settlements, accepted = time.monotonic(), [], {}
         try:
-            for leased in cluster.ask(QueueServiceStub, "Receive", request).leased:
+            for leased in brokers.call("Receive", request).leased:
                 blocked = set()
                 for fetched in leased.records:
                     message = f"{leased.partition}-{fetched.offset}"
@@ -78,7 +78,7 @@ class QueueLoad(Workload):
                     settlements.append(queue_pb2.Settlement(token=leased.token, first_offset=fetched.offset, last_offset=fetched.offset, outcome=outcome))
             if not settlements:
                 return
-            failures = cluster.ask(QueueServiceStub, "Settle", queue_pb2.SettleRequest(queue=QUEUE, settlements=settlements)).failures
+            failures = brokers.call("Settle", queue_pb2.SettleRequest(queue=QUEUE, settlements=settlements)).failures
         except TimeoutError:
             return  # The leases expire.
         for at in accepted.keys() - {failure.settlement for failure in failures}:

@@ -17,5 +17,4 @@ environment=$(cd "$root" && realpath -m "${CARGO_TARGET_DIR:-target}")/soak
 PATH=$environment/bin:$PATH
 packages=$(python3 -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 python3 -m grpc_tools.protoc -I "$root/proto" --python_out="$packages" --grpc_python_out="$packages" "$root"/proto/caudal/v1/*.proto
-echo "$root/examples/python" >"$packages/examples.pth"
 exec "$root/tests/buckets/run.sh" minio tests.soak.main "$@"

@@ -50,7 +50,7 @@ pub(super) async fn for_kafka(
     )))
 }
 
-/// What Caudal's own clients must trust. The Python helper gets the same certificate as Kafka clients.
+/// What Caudal's own clients must trust. Other gRPC clients get the same certificate as Kafka clients.
 pub(super) async fn for_caudal(
     context: &Context,
     own: &Trust,
@@ -63,7 +63,7 @@ pub(super) async fn for_caudal(
         && default_chain(context).await?.first().and_then(AuthorityHash::of_issuer).is_none()
     {
         context.note(
-            "the brokers use tls.certificate: for the Python helper, replace CAUDAL_AUTHORITY with \
+            "the brokers use tls.certificate: for gRPC clients other than the SDK and CLI, replace CAUDAL_AUTHORITY with \
              CAUDAL_AUTHORITY_FILE, set to the path of the CA certificate",
         );
     }

@@ -25,7 +25,7 @@ pub(super) enum ClientKind {
     Librdkafka,
     /// The keyword arguments of kafka-python, as JSON
     KafkaPython,
-    /// Environment variables for Caudal's Python helper, SDK and CLI
+    /// Environment variables for the SDK, the CLI and the gRPC examples
     #[value(alias = "env")]
     Python,
 }
