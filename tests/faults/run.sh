@@ -52,6 +52,7 @@ fault clocks clocks "${rounds:-1}"
 fault lookups lookups
 fault tls tls
 fault kafka_clients kafka_clients "${rounds:-1}"
+fault leader_epochs kafka_clients
 fault wipes kafka_clients "${rounds:-1}"
 fault isolated isolated "${rounds:-1}"
 fault degraded degraded

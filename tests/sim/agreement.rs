@@ -121,12 +121,28 @@ impl Agreement {
                             probe.term, probe.replica
                         ));
                     }
+                    self.check_epoch(partition, &probe)?;
                 }
                 // What is committed elsewhere may not be in this log yet, and what it replaces still be.
                 self.compare(at, host, partition, &probe)?;
             }
         }
         Ok(())
+    }
+
+    /// Kafka's clients ignore a leader whose epoch is below that of a replica which a recovery has given up.
+    fn check_epoch(&self, partition: PartitionId, probe: &Probe) -> Result<(), String> {
+        if self.superseded.contains(&probe.replica) {
+            return Ok(());
+        }
+        let mut later = self.led.range((partition, probe.term)..=(partition, Term(u64::MAX)));
+        match later.find(|(_, leader)| self.superseded.contains(&ReplicaId(**leader))) {
+            Some(((_, term), _)) => Err(format!(
+                "the leader epoch of partition {partition} has fallen from {term} to {}",
+                probe.term
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Whether any replica has led the partition in a later term.

@@ -39,6 +39,7 @@ mod journal;
 mod kafka;
 mod kill;
 mod kinesis;
+mod leader_epochs;
 mod leftovers;
 mod links;
 mod load_balancer;

@@ -34,7 +34,7 @@ fn inspect(broker: &Broker) -> PathBuf {
 }
 
 /// Inspects the survivors, and returns the plan file and its summary.
-fn plan(survivors: &[Broker]) -> (PathBuf, Value) {
+pub(crate) fn plan(survivors: &[Broker]) -> (PathBuf, Value) {
     let reports: Vec<PathBuf> = survivors.iter().map(inspect).collect();
     let file = survivors[0].data().with_extension("plan");
     let mut arguments = vec!["plan", "--json", "--out", text(&file)];
@@ -43,7 +43,7 @@ fn plan(survivors: &[Broker]) -> (PathBuf, Value) {
     (file, summary)
 }
 
-fn apply(broker: &Broker, plan: &Path) -> Output {
+pub(crate) fn apply(broker: &Broker, plan: &Path) -> Output {
     offline(&["apply", text(broker.data()), "--plan", text(plan), "--yes", "--json"])
 }
 
@@ -60,7 +60,7 @@ fn move_first_partition(cluster: &Cluster, topic: &str, to: &str) {
     });
 }
 
-fn kill_all(cluster: &mut Cluster) {
+pub(crate) fn kill_all(cluster: &mut Cluster) {
     for broker in &mut cluster.brokers {
         broker.kill().unwrap();
     }

@@ -64,6 +64,7 @@ pub fn plan_takeover(
         time_ms: now_ms,
         annotations: file.annotations,
         was_imported: file.was_imported,
+        term_floor: 0,
     };
     let found = Box::new(FoundTopic { topic, values, validate_only: request.validate_only });
     Ok((

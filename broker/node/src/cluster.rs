@@ -131,6 +131,7 @@ impl Node {
             successor: None,
             epoch: 0,
             remote_epoch: Default::default(),
+            term_floor: Default::default(),
         }
     }
 

@@ -132,7 +132,8 @@ impl Node {
             // Nothing of it is done, so that the caller can repeat it as a whole.
             plan if plan.awaits_level() => Err(Refusal::LevelRises),
             Plan::Answer(reply) => Ok(Some(reply)),
-            Plan::Propose { command, answered } => {
+            Plan::Propose { mut command, answered } => {
+                control.catalog.add_term_floors(&mut command, now.wall_ms);
                 if grows && let Some(partition) = self.partitions.get(&PartitionId::CONTROL) {
                     partition.check_command_room(command.encode().len())?;
                 }
@@ -333,6 +334,7 @@ fn placement_on(topic: &Topic, placement: &PartitionPlacement, node: NodeId) -> 
         successor: placement.successor.filter(|successor| successor.replica == here),
         epoch: placement.epoch,
         remote_epoch: topic.remote_epoch(placement),
+        term_floor: placement.term_floor,
     })
 }
 

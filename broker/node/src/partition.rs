@@ -283,6 +283,7 @@ impl Partition {
         let mut live = OpenReplica::new(replica_start, seed, shard)?;
         live.replica.set_doubtful_tail(doubtful_tail);
         live.replica.set_candidacy(shard.demotion.candidacy());
+        live.replica.reach_term(self.placement.term_floor);
         live.replica.campaign_if_alone()?;
         self.idle_timer = IdleTimer::new(shard.ticks);
         live.rest_if_new(&mut self.idle_timer, &self.placement, shard);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_base::ids::{NodeId, ReplicaId, Term};
 use caudal_broker_log::Epoch;
 use caudal_broker_state::SuccessorReplica;
 
@@ -24,6 +24,8 @@ pub struct ReplicaPlacement {
     pub epoch: u64,
     /// The epoch under which this Raft group uploads.
     pub remote_epoch: Epoch,
+    /// Only a leader with a higher term accepts writes.
+    pub term_floor: Term,
 }
 
 impl ReplicaPlacement {

@@ -7,7 +7,7 @@ use caudal_broker_base::mark;
 use caudal_broker_log::{Epoch, Head, Inherited, LogStart, ReadError, Recovered};
 use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
 use caudal_broker_node::{AWAITS_ADOPTION, LogEvent, Now};
-use caudal_broker_state::SuccessorReplica;
+use caudal_broker_state::{SuccessorReplica, skip_terms};
 use caudal_broker_tiered::Adopted;
 
 use super::opening::ReplicaToOpen;
@@ -81,7 +81,7 @@ pub(super) fn start_after(partition: PartitionId, term: Term, adopted: &Adopted)
         log_start: adopted.log_start,
         append_time: link.append_time,
         head: Some(Head { adopted_end: link.end, ..adopted.head }),
-        ..LogStart::genesis(partition, FIRST_INDEX, term.max(Term(link.term.0 + 1)).max(FOUNDING_TERM))
+        ..LogStart::genesis(partition, FIRST_INDEX, term.max(skip_terms(link.term)).max(FOUNDING_TERM))
     }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn merge(
     if !continues(log, &adopted)? {
         return Ok(Some(adopted));
     }
-    inherited.term = inherited.term.max(Term(adopted.head.link.term.0 + 1));
+    inherited.term = inherited.term.max(skip_terms(adopted.head.link.term));
     inherited.log_start = adopted.log_start;
     inherited.head = Some(Head { adopted_end: adopted.head.link.end, ..adopted.head });
     Ok(None)

@@ -15,6 +15,7 @@ use caudal_broker_log::{
     set_aside,
 };
 use caudal_broker_node::Identity;
+use caudal_broker_state::limits::RECOVERY_TERMS_LEFT_OUT;
 use caudal_broker_state::{Catalog, Command, CommandError, NewMember};
 
 use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, REBUILD_LEAD_MS, SEGMENT_FIRST_BYTES};
@@ -121,6 +122,7 @@ impl Alone<'_> {
         // An earlier rebuild may have set the counters ahead of the clock, and its snapshot may be lost now.
         let lead_ms = self.most_rebuilds(&record).cast_signed().saturating_mul(REBUILD_LEAD_MS);
         catalog.rebuild(self.identity.node, &records, now_ms.saturating_add(lead_ms));
+        catalog.raise_term_floors(|id| self.last_term(id), now_ms);
         let (index, term) = self.new_position(&record);
         let voters = Voters { voters: vec![control.0], ..Voters::default() };
         self.tell().map_err(|e| Fatal::file("write", &paths::rebuilt_path(self.root), e))?;
@@ -129,14 +131,20 @@ impl Alone<'_> {
     }
 
     /// An upper bound for the number of earlier rebuilds. The control log's generation counts them, but may be lost with the meta
-    /// log. Each rebuild also needed a start, which raised the term of every other partition.
+    /// log. Each rebuild also raised the term of every other partition: by a skip, or by at least one under earlier releases.
     fn most_rebuilds(&self, control: &PartitionMeta) -> u64 {
         let mut most = control.generation.saturating_sub(1);
-        for (_, (record, log)) in self.logs.iter().flatten().filter(|(id, _)| **id != ID) {
-            let last_term = log.as_ref().map_or(0, |log| log.last_term.0);
-            most = most.max(record.term).max(last_term);
+        for id in self.logs.iter().flat_map(BTreeMap::keys).filter(|id| **id != ID) {
+            let Term(term) = self.last_term(*id);
+            most = most.max(term.min(RECOVERY_TERMS_LEFT_OUT) + term / RECOVERY_TERMS_LEFT_OUT);
         }
         most
+    }
+
+    /// The highest term that a partition's record or log shows; 0 if it has neither.
+    fn last_term(&self, id: PartitionId) -> Term {
+        let Some((record, log)) = self.logs.iter().find_map(|logs| logs.get(&id)) else { return Term(0) };
+        Term(record.term).max(log.as_ref().map_or(Term(0), |log| log.last_term))
     }
 
     /// Writes a note for operators, and syncs it.

@@ -50,6 +50,7 @@ mod remote;
 mod schemas;
 mod snapshot;
 mod survivors;
+mod term_floors;
 #[cfg(test)]
 mod tests;
 mod throttles;
@@ -59,6 +60,7 @@ pub use annotations::{Annotated, AnnotationChange, Annotations};
 pub use bounds::{ReplicaLimit, Takers};
 pub use schemas::SCHEMAS_TOPIC;
 pub use snapshot::SnapshotError;
+pub use term_floors::skip_terms;
 pub use throttles::{Throttle, ThrottleChange};
 
 /// The control partition's replica on the first broker of a cluster.

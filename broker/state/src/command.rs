@@ -3,7 +3,7 @@
 //! A command carries resolved values, so that applying it needs nothing else. `wire.rs` encodes it.
 
 use bytes::Bytes;
-use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
 
 use super::access::AccessChange;
 use super::balancing::BalancerCommand;
@@ -105,6 +105,8 @@ pub struct Alteration {
     pub name: String,
     /// The new value of each changed key; a key that is reset gets its default. `None` removes a key that was only stored.
     pub values: Vec<(String, Option<ConfigValue>)>,
+    /// The new term floor of all its partitions if this ends its import; otherwise 0.
+    pub term_floor: Term,
 }
 
 /// Partitions to add.

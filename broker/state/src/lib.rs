@@ -59,7 +59,7 @@ pub use balancing::{
 pub use budgets::{Budgets, RegistrySettings};
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
-    ReplicaLimit, SCHEMAS_TOPIC, SnapshotError, Takers, Throttle, ThrottleChange,
+    ReplicaLimit, SCHEMAS_TOPIC, SnapshotError, Takers, Throttle, ThrottleChange, skip_terms,
 };
 pub use command::{Alteration, Command, CommandError, Growth, NewPartitions, TopicSpec};
 pub use groups::{

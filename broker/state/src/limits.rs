@@ -51,6 +51,16 @@ pub const TIMESTAMP_AHEAD_MS_DEFAULT: i64 = 60 * 60 * 1000;
 /// them, and none of these is given again.
 pub const RECOVERY_OFFSETS_LEFT_OUT: i64 = 1_000_000;
 
+/// Leader epochs that a partition skips when it continues without some of its data: more than the elections that only the lost
+/// replicas may know of.
+pub const RECOVERY_TERMS_LEFT_OUT: u64 = 10_000;
+
+/// No skip goes beyond this term. Leader epochs have 31 bits, so 147 million elections remain.
+pub const TERM_FLOOR_MAX: u64 = 2_000_000_000;
+
+/// The start of 2020, in ms. The seconds since then reach [`TERM_FLOOR_MAX`] in 2083.
+pub const TERM_CLOCK_ORIGIN_MS: i64 = 1_577_836_800_000;
+
 /// The schema ids that are skipped when registrations may have been lost, because clients cache them.
 pub const SCHEMA_IDS_SKIPPED: i32 = 100_000;
 

@@ -176,6 +176,8 @@ pub struct RecoverySpec {
     pub of: Option<ReplicaId>,
     /// The successor's term is at least this one.
     pub term: Term,
+    /// The same term, for the catalog to keep; 0 in the commands of release 0.8.0 and earlier.
+    pub term_floor: Term,
     /// The successor's first offset for a new record.
     pub resume_at: Offset,
 }

@@ -48,6 +48,9 @@ pub struct Takeover {
     pub annotations: Annotations,
     #[prost(bool, tag = "5")]
     pub was_imported: bool,
+    /// The term floor of the topic's partitions. The controller sets it.
+    #[prost(uint64, tag = "6")]
+    pub term_floor: u64,
 }
 
 /// A deleted topic that may still have objects.

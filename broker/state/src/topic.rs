@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_log::Epoch;
 
 use super::balancing::{MoveReason, Pin};
@@ -57,6 +57,8 @@ pub struct PartitionPlacement {
     pub successor: Option<SuccessorReplica>,
     /// The catalog revision at which a tiered partition last got a new Raft group.
     pub remote_revision: u64,
+    /// Its leaders have higher terms. Earlier releases drop this field, so no other part of the catalog may depend on it.
+    pub term_floor: Term,
 }
 
 impl PartitionPlacement {
@@ -74,6 +76,7 @@ impl PartitionPlacement {
             moved: false,
             successor: None,
             remote_revision: 0,
+            term_floor: Term(0),
         }
     }
 

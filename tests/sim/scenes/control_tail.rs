@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use caudal_broker::limits::REBUILD_LEAD_MS;
 use caudal_broker::log::{Fs, MetaChange, MetaField, MetaLog, OpenMode, paths};
+use caudal_broker::state::limits::RECOVERY_TERMS_LEFT_OUT;
 use caudal_broker::state::{Catalog, Command, Request, TopicAlteration};
 
 use super::dropped_proposals::{add_partition, expect_new_partition, heartbeat};
@@ -101,7 +102,8 @@ fn two_rebuilds_at_the_same_time_issue_different_producer_ids() {
         }
         world.hosts[0].control_ruined = true;
         // The clock shows the year 2096 at each start, less the lead for those terms, and is then set back.
-        let wrong_ms = 4_000_000_000_000 - term.cast_signed() * REBUILD_LEAD_MS;
+        let rebuilds = term.min(RECOVERY_TERMS_LEFT_OUT) + term / RECOVERY_TERMS_LEFT_OUT;
+        let wrong_ms = 4_000_000_000_000 - rebuilds.cast_signed() * REBUILD_LEAD_MS;
         let true_ms = std::mem::replace(&mut world.now.wall_ms, wrong_ms);
         world.start(0);
         world.now.wall_ms = true_ms;

@@ -88,6 +88,7 @@ mod proven;
 mod recent;
 mod replica;
 mod store;
+mod term_floor;
 mod terms;
 mod wire;
 

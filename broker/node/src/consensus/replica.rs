@@ -117,6 +117,8 @@ pub struct Replica {
     candidacy: Candidacy,
     /// Ticks for which it has let others campaign first.
     deferred_ticks: usize,
+    /// Whether it has stepped down only to reach the term floor.
+    pub(super) resumes_leadership: bool,
 }
 
 impl Replica {
@@ -168,6 +170,7 @@ impl Replica {
             heard: BTreeSet::new(),
             candidacy: Candidacy::Normal,
             deferred_ticks: 0,
+            resumes_leadership: false,
         })
     }
 

@@ -226,6 +226,9 @@ impl Partition {
             ReplicaState::OpenReplica(live) if live.lost_from(&self.placement).is_some() => {
                 Err(Refusal::LeaderNotReady)
             }
+            ReplicaState::OpenReplica(live) if live.replica.term() < self.placement.term_floor => {
+                Err(Refusal::LeaderNotReady)
+            }
             ReplicaState::OpenReplica(live) => Ok(live),
         }
     }

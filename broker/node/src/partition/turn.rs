@@ -36,6 +36,7 @@ impl Partition {
         if live.replica.is_leader() {
             live.end_rest(&mut self.idle_timer, shard);
         }
+        live.replica.reach_term(self.placement.term_floor);
         let (id, incarnation) = (self.id, self.incarnation);
         let mut drained = Drained::default();
         live.small_batches.end_turn();

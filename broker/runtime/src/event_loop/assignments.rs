@@ -93,6 +93,7 @@ mod tests {
             successor: None,
             epoch: 0,
             remote_epoch: Default::default(),
+            term_floor: Default::default(),
         };
         let (placement, config) = (Arc::new(placement), Arc::default());
         ShardMessage::Assign {

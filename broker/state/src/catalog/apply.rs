@@ -160,7 +160,11 @@ impl Catalog {
             let was_imported =
                 topic.was_imported || (ends_import && self.level_in_use() >= KINESIS_EPOCHS_LEVEL);
             let remote = topic.remote.or(config.tiering.enabled.then(Epoch::default));
-            let topic = Arc::new(Topic { config, values, was_imported, remote, ..Topic::clone(&topic) });
+            let mut topic = Topic { config, values, was_imported, remote, ..Topic::clone(&topic) };
+            for placement in &mut topic.partitions {
+                placement.term_floor = placement.term_floor.max(alteration.term_floor);
+            }
+            let topic = Arc::new(topic);
             self.put(Arc::clone(&topic));
             deltas.push(Delta::Configured(topic));
         }

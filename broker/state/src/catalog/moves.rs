@@ -120,6 +120,7 @@ impl Catalog {
                     epoch,
                     pin,
                     remote_revision: before.remote_revision,
+                    term_floor: before.term_floor,
                     ..PartitionPlacement::new(before.moving.clone()?)
                 },
             ))

@@ -219,7 +219,7 @@ impl Catalog {
             values.extend(topic_config::SIZES.map(|key| (key.to_owned(), after.get(key).cloned())));
         }
         let told = changes(&topic.values, &after);
-        let command = Alteration { id: topic.id, name: wanted.name, values };
+        let command = Alteration { id: topic.id, name: wanted.name, values, term_floor: Default::default() };
         self.check_level(command.level())?;
         Ok(Change { command: (after != topic.values).then_some(command), told })
     }

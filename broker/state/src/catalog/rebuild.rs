@@ -71,7 +71,11 @@ impl Catalog {
         let mut placed = |partition| {
             let log = logs.get(&place(partition)).filter(|log| log.replica_id > 0 && !log.removed);
             let replica = log.map_or_else(|| self.new_replica(), |log| ReplicaId(log.replica_id));
-            PartitionPlacement::new(vec![(node, replica)])
+            let term_floor = topic.partitions.get(partition as usize).map(|known| known.term_floor);
+            PartitionPlacement {
+                term_floor: term_floor.unwrap_or_default(),
+                ..PartitionPlacement::new(vec![(node, replica)])
+            }
         };
         topic.partitions = (0..count).map(&mut placed).collect();
         for (id, head) in all().filter_map(|(id, log)| Some((id, log.start().head?))) {

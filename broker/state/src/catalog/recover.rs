@@ -8,7 +8,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Epoch, Voters};
 
 use super::bounds::REPLICA_COUNTS;
-use super::{Catalog, Delta};
+use super::{Catalog, Delta, skip_terms};
 use crate::balancing::MoveReason;
 use crate::limits::{RECOVERY_OFFSETS_LEFT_OUT, TIERED_RECOVERY_GAP};
 use crate::recovery::{
@@ -82,7 +82,8 @@ impl Catalog {
         let ends = evidence.reports.iter().map(ReplicaReport::used_to);
         let known_end = ends.chain(evidence.told.map(|(_, end)| end)).fold(Offset(0), Offset::max);
         let terms = evidence.reports.iter().map(|report| report.term);
-        let term = terms.chain(evidence.told.map(|(term, _)| term)).fold(Term(0), Term::max);
+        let terms = terms.chain(evidence.told.map(|(term, _)| term));
+        let term = skip_terms(terms.fold(placement.term_floor, Term::max));
         let before = replica_ids(&placement);
         evidence.reports.retain(|report| before.contains(&report.replica));
 
@@ -106,7 +107,8 @@ impl Catalog {
             before,
             to: to.clone(),
             of: best.map(|best| best.replica),
-            term: Term(term.0 + 1),
+            term,
+            term_floor: term,
             resume_at,
         };
         let recovery = Recovery {
@@ -146,8 +148,16 @@ impl Catalog {
             (self.recovered_on(placement, evidence, Some(replica)), conflict.high_watermark);
         let resume_at =
             Offset(if topic.config.importing { 0 } else { known_end.0.saturating_add(TIERED_RECOVERY_GAP) });
-        let (before, term) = (replica_ids(placement), Term(conflict.term.0 + 1));
-        let spec = RecoverySpec { partition: id, before, to: to.clone(), of: Some(replica), term, resume_at };
+        let (before, term) = (replica_ids(placement), skip_terms(conflict.term.max(placement.term_floor)));
+        let spec = RecoverySpec {
+            partition: id,
+            before,
+            to: to.clone(),
+            of: Some(replica),
+            term,
+            term_floor: term,
+            resume_at,
+        };
         let recovery = Recovery {
             node: conflict.leader,
             replica: spec.of,
@@ -246,6 +256,7 @@ impl Catalog {
             moved: true,
             successor: Some(successor),
             remote_revision: if is_tiered { self.revision } else { 0 },
+            term_floor: placement.term_floor.max(spec.term_floor),
             ..PartitionPlacement::new(vec![first])
         };
         self.place(vec![(spec.partition, recovered)], deltas);

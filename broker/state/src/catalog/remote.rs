@@ -116,7 +116,10 @@ impl Catalog {
         topic.partitions = topic
             .partitions
             .iter()
-            .map(|placement| self.starting_from_store(placement, &topic.config))
+            .map(|placement| PartitionPlacement {
+                term_floor: Term(takeover.term_floor),
+                ..self.starting_from_store(placement, &topic.config)
+            })
             .collect();
         // Producers of the lost cluster may still be running, and must not share their ids with new ones.
         self.next_producer = unused(self.next_producer.unsigned_abs(), takeover.time_ms) as i64;
@@ -141,6 +144,7 @@ impl Catalog {
             moved: true,
             successor: Some(SuccessorReplica { replica: first.1, of: None, term: Term(0), resume_at }),
             remote_revision: self.revision,
+            term_floor: placement.term_floor,
             ..PartitionPlacement::new(vec![first])
         }
     }

@@ -152,6 +152,8 @@ struct WirePartition {
     pending_pin: i32,
     #[prost(uint64, tag = "14")]
     remote_revision: u64,
+    #[prost(uint64, tag = "15")]
+    term_floor: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -278,6 +280,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         move_rate: partition.move_rate,
         moved: partition.moved,
         remote_revision: partition.remote_revision,
+        term_floor: partition.term_floor.0,
         epoch: partition.epoch,
         reason: partition.reason.into(),
         pin: partition.pin.into(),
@@ -321,6 +324,7 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
             cancelled: pairs(partition.cancelled_nodes, partition.cancelled_replicas)?,
             moved: partition.moved,
             remote_revision: partition.remote_revision,
+            term_floor: Term(partition.term_floor),
             successor: partition.successor.map(|successor| SuccessorReplica {
                 replica: ReplicaId(successor.replica),
                 of: Some(ReplicaId(successor.of)).filter(|of| of.0 > 0),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_log::Head;
 
 use super::Catalog;
@@ -63,6 +63,8 @@ impl RebuildPlan {
         let mut planner = Planner { catalog, summary, first_unknown };
         planner.adopt_topics(&logs);
         let Planner { mut catalog, summary, .. } = planner;
+        let last_term = |id| logs.get(&id).into_iter().flatten().map(|(_, log)| Term(log.last_term)).max();
+        catalog.raise_term_floors(|id| last_term(id).unwrap_or_default(), time_ms);
         // These ids come last: a broker reports every replica with a lower id as lost, unless it has its log.
         for survivor in &summary.survivors {
             catalog.replace_control(survivor.control, &mut Vec::new());

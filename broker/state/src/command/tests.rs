@@ -29,6 +29,7 @@ fn one_of_each() -> Vec<Command> {
     let alteration = Alteration {
         id: id(8),
         name: "b".into(),
+        term_floor: Term(12),
         values: vec![
             ("retention.ms".into(), Some(value("5", ConfigSource::Topic))),
             ("flush.ms".into(), None),
@@ -80,6 +81,7 @@ fn recovery(of: Option<ReplicaId>) -> RecoverySpec {
         to: vec![NodeId(2), NodeId(1)],
         of,
         term: Term(7),
+        term_floor: Term(7),
         resume_at: Offset(1000),
     }
 }
@@ -117,9 +119,14 @@ fn a_command_of_the_first_level_has_nothing_that_an_older_release_would_pass_ove
     let first = Fields::new(FIRST);
     for command in one_of_each().iter().filter(|command| command.level() == FIRST_LEVEL) {
         let unknown = first.unknown_in(&command.encode());
-        // Older releases are meant to ignore this one.
-        let expected = matches!(command, Command::UseLevel(_)).then(|| "8.2".to_owned());
-        assert_eq!(unknown, expected, "of a later level: {command:?}");
+        // Older releases are meant to ignore these: the level, and the term floors (ADR 96).
+        let expected = match command {
+            Command::UseLevel(_) => Some("8.2"),
+            Command::AlterTopics { topics } if topics[0].term_floor > Term(0) => Some("4.1.9"),
+            Command::Recover(_) => Some("16.5"),
+            _ => None,
+        };
+        assert_eq!(unknown.as_deref(), expected, "of a later level: {command:?}");
     }
 }
 

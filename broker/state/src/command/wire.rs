@@ -132,6 +132,9 @@ struct WireTopic {
     from: Option<i32>,
     #[prost(bool, tag = "8")]
     pinned: bool,
+    /// When an import ends.
+    #[prost(uint64, tag = "9")]
+    term_floor: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -191,6 +194,8 @@ struct WireRecover {
     term: u64,
     #[prost(int64, tag = "4")]
     resume_at: i64,
+    #[prost(uint64, tag = "5")]
+    term_floor: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -235,6 +240,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
             values: Vec::new(),
             from: growth.from,
             pinned: growth.pinned,
+            term_floor: 0,
         }),
         Command::Annotate(change) => {
             let AnnotationChange { id, name, set, expected, limit } = AnnotationChange::clone(change);
@@ -354,12 +360,13 @@ fn write_recovery(spec: &RecoverySpec) -> WireRecover {
         },
         of: spec.of.unwrap_or_default().0,
         term: spec.term.0,
+        term_floor: spec.term_floor.0,
         resume_at: spec.resume_at.0,
     }
 }
 
 fn read_recovery(wire: WireRecover) -> Result<RecoverySpec, CommandError> {
-    let WireRecover { place, of, term, resume_at } = wire;
+    let WireRecover { place, of, term, resume_at, term_floor } = wire;
     if place.nodes.is_empty() || resume_at < 0 {
         return Err(CommandError::Field { field: "recovery" });
     }
@@ -369,6 +376,7 @@ fn read_recovery(wire: WireRecover) -> Result<RecoverySpec, CommandError> {
         to: place.nodes.into_iter().map(NodeId).collect(),
         of: Some(ReplicaId(of)).filter(|of| of.0 > 0),
         term: Term(term),
+        term_floor: Term(term_floor),
         resume_at: Offset(resume_at),
     })
 }
@@ -407,6 +415,7 @@ fn write_spec(spec: &TopicSpec) -> WireTopic {
     WireTopic {
         from: None,
         pinned: spec.pinned,
+        term_floor: 0,
         id: write_id(spec.id),
         name: spec.name.clone(),
         partitions: write_nodes(&spec.partitions),
@@ -429,6 +438,7 @@ fn write_alteration(alteration: &Alteration) -> WireTopic {
     WireTopic {
         from: None,
         pinned: false,
+        term_floor: alteration.term_floor.0,
         id: write_id(alteration.id),
         name: alteration.name.clone(),
         partitions: Vec::new(),
@@ -438,5 +448,10 @@ fn write_alteration(alteration: &Alteration) -> WireTopic {
 
 fn read_alteration(topic: WireTopic) -> Result<Alteration, CommandError> {
     let values = topic.values.into_iter().map(WireValue::read).collect::<Option<Vec<_>>>();
-    Ok(Alteration { id: read_id(&topic.id).ok_or(ID)?, name: topic.name, values: values.ok_or(VALUES)? })
+    Ok(Alteration {
+        id: read_id(&topic.id).ok_or(ID)?,
+        name: topic.name,
+        values: values.ok_or(VALUES)?,
+        term_floor: Term(topic.term_floor),
+    })
 }

@@ -168,7 +168,7 @@ fn a_recovery_goes_on_from_the_best_and_gives_no_lost_offset_again() {
     assert!(recovery.resume_at.0 >= 1_000_040);
     assert_eq!(recovery.replicas[2].condition, None, "node 4 does not answer");
     assert_eq!(recovery.to, [3, 2, 1].map(NodeId), "the best, then who had one, then another");
-    assert_eq!(spec.term, Term(10));
+    assert_eq!(spec.term, Term(10_009));
 
     let command = Command::Recover(spec.clone());
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
@@ -179,7 +179,7 @@ fn a_recovery_goes_on_from_the_best_and_gives_no_lost_offset_again() {
     let successor = placement.successor.unwrap();
     assert_eq!(
         (successor.replica, successor.of, successor.term),
-        (ReplicaId(8), Some(ReplicaId(6)), Term(10))
+        (ReplicaId(8), Some(ReplicaId(6)), Term(10_009))
     );
     assert_eq!(Catalog::restore(&control.catalog.snapshot()).unwrap(), control.catalog);
     let again = control.catalog.apply(Command::Recover(spec));
@@ -227,5 +227,27 @@ fn a_recovery_does_not_keep_the_log_of_a_replica_that_a_move_has_deleted() {
     let (recovery, spec) = plan(&control, &outdated).unwrap();
     assert_eq!(spec.of, None);
     assert_eq!((recovery.lost_from, recovery.known_end), (Offset(0), Offset(10)));
-    assert_eq!(spec.term, Term(8));
+    assert_eq!(spec.term, Term(10_007));
+}
+
+#[test]
+fn a_controller_that_knows_no_term_continues_above_the_previous_recovery() {
+    let (mut control, id) = with_topic();
+    let nothing = evidence(Vec::new(), &[2, 3, 4]);
+    let (_, first) = plan(&control, &Evidence { told: Some((Term(70), Offset(0))), ..nothing }).unwrap();
+
+    // The command of an earlier release has no floor, and must have the effect that it had then.
+    let mut replayed = control.catalog.clone();
+    replayed.apply(Command::Recover(RecoverySpec { term_floor: Term(0), ..first.clone() }));
+    assert_eq!(replayed.placement(id).unwrap().term_floor, Term(0));
+
+    control.catalog.apply(Command::Recover(first));
+    control.catalog.apply(Command::StartMove { partition: id, to: vec![NodeId(2)], rate: None });
+    let replicas = control.catalog.placement(id).unwrap().wanted().iter().map(|(_, id)| *id).collect();
+    control.catalog.apply(Command::FinishMove { partition: id, replicas });
+    control.catalog = Catalog::restore(&control.catalog.snapshot()).unwrap();
+    assert_eq!(control.catalog.placement(id).unwrap().successor, None);
+
+    let (_, second) = plan(&control, &evidence(Vec::new(), &[2])).unwrap();
+    assert_eq!(second.term, Term(20_070));
 }

@@ -71,7 +71,11 @@ fn the_newest_metadata_is_kept_and_no_id_is_used_again() {
     let (older, newer) = (Control::with_brokers(5).catalog, catalog_with([1, 2, 4]));
     let (catalog, summary) =
         plan(vec![report(4, &newer, vec![log(8, 20, &[6, 7, 8])]), report(5, &older, vec![])]);
-    assert_eq!((summary.source, catalog.topic("t")), (NodeId(4), newer.topic("t")));
+    let mut expected = Topic::clone(newer.topic("t").unwrap());
+    let kept = catalog.topic("t").unwrap();
+    assert!(kept.partitions[0].term_floor.0 > crate::limits::RECOVERY_TERMS_LEFT_OUT);
+    expected.partitions[0].term_floor = kept.partitions[0].term_floor;
+    assert_eq!((summary.source, &**kept), (NodeId(4), &expected));
     assert_eq!(summary.without_quorum[0].newest, Some((NodeId(4), Offset(20))));
     let removing: Vec<bool> = catalog.members().map(|member| member.removing).collect();
     assert_eq!(removing, [true, true, true, false, false]);
