@@ -145,6 +145,7 @@ impl Broker {
             ShardEffect::Adopt(_)
             | ShardEffect::Clean(_)
             | ShardEffect::Tier(_)
+            | ShardEffect::Discarded { .. }
             | ShardEffect::EarlierLoss { .. }
             | ShardEffect::CleanerStuck { .. } => {}
             ShardEffect::Read(_) | ShardEffect::Mended { .. } | ShardEffect::Damage { .. } => {}

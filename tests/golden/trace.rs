@@ -28,6 +28,9 @@ pub(crate) fn effect(names: &Names, effect: &ShardEffect) -> String {
         ShardEffect::CleanerStuck { partition, text } => {
             format!("cleaner of {} stuck: {text:?}", names.partition(*partition))
         }
+        ShardEffect::Discarded { partition, bytes } => {
+            format!("{bytes} bytes of {} are discarded", names.partition(*partition))
+        }
         ShardEffect::EarlierLoss { partition, text } => {
             format!("earlier loss in {}: {text:?}", names.partition(*partition))
         }
@@ -292,6 +295,9 @@ pub(crate) fn job(names: &Names, job: &Job) -> String {
             format!("remove generation {generation} of {}", names.partition(*partition))
         }
         Job::RemoveLog { partition } => format!("remove log {}", names.partition(*partition)),
-        Job::SetAside { partition } => format!("set log {} aside", names.partition(*partition)),
+        Job::Discard { partition, .. } => format!("discard entries of {}", names.partition(*partition)),
+        Job::RemoveDiscarded { partition, .. } => {
+            format!("remove discarded logs of {}", names.partition(*partition))
+        }
     }
 }

@@ -399,6 +399,7 @@ impl Broker {
             ShardEffect::Adopt(task) => self.adoptions.push(task),
             ShardEffect::Damage { partition, text } => drop(self.damage.insert(partition, text)),
             ShardEffect::CleanerStuck { .. }
+            | ShardEffect::Discarded { .. }
             | ShardEffect::EarlierLoss { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. } => {}

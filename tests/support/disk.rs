@@ -68,22 +68,27 @@ pub fn frames(segment: &Path) -> Vec<(u64, FrameHeader)> {
 /// Zeroes an entry on a broker that was killed, so that it looks like a torn write. A broker raises the durable mark about a second
 /// after a sync. This puts the mark just before the entry, so that a test need not race that timer.
 pub fn tear(data: &Path, segment: &Path, index: Index) {
-    // Empty the journal, as a checkpoint does. Otherwise the next start could restore the entry from it.
+    let frames = frames(segment);
+    let at = frames.iter().position(|(_, header)| header.index == index).expect("the segment has the entry");
+    let FrameHeader { index, term, .. } = frames[at - 1].1;
+    change_meta(data, segment, MetaField::LowerDurable { index, term });
+
+    let (position, header) = frames[at];
+    let file = File::options().write(true).open(segment).unwrap();
+    file.write_all_at(&vec![0; header.frame_bytes() as usize], position).unwrap();
+}
+
+/// Changes the meta record of a segment's partition, on a broker that was killed.
+pub fn change_meta(data: &Path, segment: &Path, what: MetaField) {
+    // Empty the journal, as a checkpoint does. Otherwise the next start could restore entries from it.
     let disk: Arc<dyn Fs> = Arc::new(DiskFs);
     let replayed = journal::replay(&disk, data).unwrap();
     let mut meta = MetaLog::open(disk, data).unwrap();
     replayed.finish(&mut meta).unwrap();
 
-    let frames = frames(segment);
-    let at = frames.iter().position(|(_, header)| header.index == index).expect("the segment has the entry");
-    let (position, header) = frames[at];
-    let file = File::options().write(true).open(segment).unwrap();
-    file.write_all_at(&vec![0; header.frame_bytes() as usize], position).unwrap();
-
     let partition =
         *meta.partitions().keys().find(|id| segment.starts_with(paths::partition_home(data, **id))).unwrap();
-    let FrameHeader { index, term, .. } = frames[at - 1].1;
-    meta.append(&[MetaChange { partition, what: MetaField::LowerDurable { index, term } }]).unwrap();
+    meta.append(&[MetaChange { partition, what }]).unwrap();
     meta.sync().unwrap();
 }
 

@@ -39,6 +39,7 @@ mod journal;
 mod kafka;
 mod kill;
 mod kinesis;
+mod last_copies;
 mod leader_epochs;
 mod leftovers;
 mod links;

@@ -51,12 +51,15 @@ pub(super) fn clear(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
     if left { Ok(()) } else { fs.remove_dir_all(dir) }
 }
 
-/// Whether a file may hold a frame. An index file counts as having none: it is a cache.
+/// Whether a file may hold a frame, as one does that this user may not read. An index file counts as having none: it is a cache.
 pub(super) fn holds_frames(fs: &dyn Fs, path: &Path) -> io::Result<bool> {
     if path.extension().is_some_and(|ending| ending == "idx") {
         return Ok(false);
     }
-    let file = fs.open(path, OpenMode::Read)?;
+    let file = match fs.open(path, OpenMode::Read) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(true),
+        file => file?,
+    };
     Ok(Pages::new(file, From::Cache)?.find(MAGIC, 0)?.is_some())
 }
 

@@ -1,6 +1,7 @@
 //! The disk thread's work: it runs the rounds of all shards, in the order that keeps the files consistent after a crash.
 
 mod creation;
+mod discard;
 mod job;
 mod job_runner;
 mod parallel;
@@ -145,9 +146,9 @@ impl Disk {
         self.restorer.lock_file = Some(lock_file);
     }
 
-    /// Removes what a crash left and no record refers to: folders of deleted partitions, generations other than the current
-    /// one, unfinished and outdated snapshots. It runs at the start, before any log is opened. Folders of partitions that the
-    /// meta log does not know stay. Then it takes the reserve: disk space that nothing else can fill.
+    /// Clears away what a crash left and no record refers to. It discards the logs of deleted replicas and earlier generations,
+    /// and removes unfinished and outdated snapshots. It runs at the start, before any log is opened. Folders of partitions that
+    /// the meta log does not know stay. Then it takes the reserve: disk space that nothing else can fill.
     ///
     /// # Errors
     /// As [`Disk::run`].

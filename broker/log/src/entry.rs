@@ -87,6 +87,11 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Whether it is a loss entry in the place of a damaged one.
+    pub fn replaces_damage(&self) -> bool {
+        self.kind == Kind::Loss && self.max_timestamp >= 0
+    }
+
     /// The offset after the entry's last record.
     pub fn next_offset(&self) -> Offset {
         self.base_offset.plus(self.count)

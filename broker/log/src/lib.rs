@@ -9,6 +9,7 @@ pub mod compaction;
 mod contents;
 mod damage;
 mod deleted;
+mod discarded;
 mod disk;
 mod earlier_producers;
 mod entry;
@@ -60,6 +61,7 @@ pub use clean::{
     PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,
 };
 pub use damage::{Hole, OffsetRange};
+pub use discarded::{DiscardedFile, DiscardedLoan, DiscardedLogs, DiscardedRecords, Provenance, Survivors};
 pub use disk::{Disk, JobRunner, Left, RemovalError, Removals, sync_files};
 pub use earlier_producers::EarlierProducers;
 pub use entry::{Entry, EntryEnd, Kind};
@@ -81,11 +83,11 @@ pub use reader::{
 };
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Loan, Progress, Rebuild, Stretch};
-pub use round::{Committed, Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};
+pub use round::{Committed, Discard, Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};
 pub use scrub::{Pace, Scrubbed};
 pub use segment::{SegmentFacts, SegmentHeader};
 pub use snapshot::{SnapshotError, read_snapshot};
 pub use tiering::{ObjectDefect, RemoteEvidence, TierProgress, TierStatus, UploadStatus};
 pub use time_index::{TimeEntry, TimeIndex};
-pub use writer::{IndexingStep, Log, LogConfig, NoSpace, RoomFor, chain_of};
+pub use writer::{IndexingStep, Log, LogConfig, NoSpace, RoomFor, Truncation, chain_of};
 pub use written_ends::{MemoryFolder, WrittenEnds};

@@ -21,6 +21,7 @@ use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 
 use super::{File, Fs, MARK_UNKNOWN, MetaChange, MetaField, OpenMode, PartitionMeta, is_no_space, paths};
 pub(crate) use open::open_or_create;
+pub(crate) use orphans::{names, record_of_segments};
 use record::{Encoder, HEADER_BYTES, Header, HeaderCheck, Scan};
 
 /// A larger file is rewritten, unless most of its records are still current.

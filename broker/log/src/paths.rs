@@ -12,6 +12,8 @@
 //! <root>/rebuilt.txt                           a note for people: the list of topics was rebuilt
 //! <root>/secured                               exists once a broker with a cluster key has used the directory
 //! <root>/removed/<number>                      removed files that still use disk space
+//! <root>/discarded/<topic id>.<partition>/     what replicas of a partition have discarded
+//!     <number>-<commit index>/                 one log, or a part of one, with the layout of a home
 //! <root>/topics/<topic id>/<partition>/        one partition's home
 //!     snapshot-<index, 20 digits>.snap         a state machine's snapshot
 //!     <number, 10 digits>.clean                a clean file of a compacted topic
@@ -79,6 +81,22 @@ pub fn removed_dir(root: &Path) -> PathBuf {
     root.join("removed")
 }
 
+/// The directory of all discarded logs. It exists only while there are any.
+pub fn discarded_root(root: &Path) -> PathBuf {
+    root.join("discarded")
+}
+
+/// The directory with the discarded logs of one partition.
+pub fn discarded_dir(root: &Path, partition: PartitionId) -> PathBuf {
+    discarded_root(root).join(format!("{}.{}", partition.topic, partition.partition))
+}
+
+/// The partition in the name of such a directory; `None` for any other name.
+pub fn discarded_partition(name: &str) -> Option<PartitionId> {
+    let (topic, partition) = name.split_once('.')?;
+    Some(PartitionId { topic: TopicId(topic.parse().ok()?), partition: partition.parse().ok()? })
+}
+
 /// How far the meta log was synced.
 pub fn meta_seen_path(root: &Path) -> PathBuf {
     root.join("meta.seen")
@@ -101,7 +119,12 @@ pub fn partition_home(root: &Path, partition: PartitionId) -> PathBuf {
 
 /// The folder of one generation of a partition's log.
 pub fn partition_dir(root: &Path, partition: PartitionId, generation: u64) -> PathBuf {
-    partition_home(root, partition).join(generation.to_string())
+    generation_dir(&partition_home(root, partition), generation)
+}
+
+/// The same, in a partition's home or in a discarded log.
+pub fn generation_dir(home: &Path, generation: u64) -> PathBuf {
+    home.join(generation.to_string())
 }
 
 /// A segment file in the folder of its generation.

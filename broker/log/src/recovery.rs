@@ -197,6 +197,20 @@ impl Log {
         Log::open_from(From::Cache, fs, root, partition, meta, config)
     }
 
+    /// Opens the segments of a discarded log for reading. Nothing is synced, corrected or truncated.
+    pub(crate) fn open_discarded(
+        fs: &Arc<dyn Fs>,
+        home: &Path,
+        partition: PartitionId,
+        meta: &PartitionMeta,
+    ) -> io::Result<Recovered> {
+        let config = LogConfig { segment_bytes: 0, segment_ms: i64::MAX };
+        read(From::Cache, fs, home, partition, meta, config, &BTreeSet::new()).map_err(|error| match error {
+            OpenError::Io { source, .. } => source,
+            other => io::Error::other(other),
+        })
+    }
+
     fn open_from(
         from: From,
         fs: Arc<dyn Fs>,
@@ -207,8 +221,9 @@ impl Log {
     ) -> Result<Recovered, OpenError> {
         // Segments whose `.idx` file listed a damaged frame as intact.
         let mut distrusted = BTreeSet::new();
+        let home = paths::partition_home(root, partition);
         loop {
-            let mut recovered = read(from, &fs, root, partition, meta, config, &distrusted)?;
+            let mut recovered = read(from, &fs, &home, partition, meta, config, &distrusted)?;
             match entry_ends::entry_ends(&recovered, meta) {
                 Ok(entry_ends) => {
                     recovered.entry_ends = entry_ends;
@@ -229,13 +244,13 @@ impl Log {
 fn read(
     from: From,
     fs: &Arc<dyn Fs>,
-    root: &Path,
+    home: &Path,
     partition: PartitionId,
     meta: &PartitionMeta,
     config: LogConfig,
     distrusted: &BTreeSet<u64>,
 ) -> Result<Recovered, OpenError> {
-    let dir = paths::partition_dir(root, partition, meta.generation);
+    let dir = paths::generation_dir(home, meta.generation);
     let mut survey = survey(&**fs, &dir, partition, meta, from)?;
     let header = SegmentHeader { partition, generation: meta.generation, sequence: 0 };
     let (mut fold, active) = loop {
@@ -251,16 +266,11 @@ fn read(
     };
     survey.discard_later(&**fs, &dir)?;
     if fold.lost_end && survey.take_stray(&**fs, &dir)? {
-        return read(from, fs, root, partition, meta, config, distrusted);
+        return read(from, fs, home, partition, meta, config, distrusted);
     }
     let (entries, commands) = others(&**fs, &mut fold, &survey, &active, partition, meta)?;
     let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(&**fs, next, from))?;
-    let clean = Arc::new(CleanStore::open(
-        fs.clone(),
-        paths::partition_home(root, partition),
-        partition,
-        &meta.start(),
-    )?);
+    let clean = Arc::new(CleanStore::open(fs.clone(), home.to_owned(), partition, &meta.start())?);
     Ok(assemble(
         Parts { fs: fs.clone(), dir: dir.clone(), partition, meta, config, next, unfit: survey.unfit, clean },
         fold,

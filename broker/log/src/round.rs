@@ -11,6 +11,7 @@
 //! 5. the jobs run, in order. A running broker does that on another thread, while later rounds go on.
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 use super::{
     EarlierProducers, Fatal, File, Head, IndexJob, Location, MetaChange, ProducerFrame, SegmentHeader,
 };
+use crate::Provenance;
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -51,7 +53,10 @@ impl Round {
     /// Takes the jobs, which must run after the round. The round then releases the logs that they remove or replace.
     pub fn take_jobs(&mut self) -> Vec<Job> {
         for job in &self.jobs {
-            if matches!(job, Job::Create { .. } | Job::RemoveLog { .. } | Job::SetAside { .. }) {
+            if matches!(
+                job,
+                Job::Create { .. } | Job::RemoveLog { .. } | Job::Discard { what: Discard::Log, .. }
+            ) {
                 self.releases.push(job.partition());
             }
         }
@@ -169,8 +174,27 @@ pub enum Job {
     },
     /// Removes a deleted partition's folder, after its tombstone is durable.
     RemoveLog { partition: PartitionId },
-    /// The same for a log that could not be read: files with entries are set aside instead.
-    SetAside { partition: PartitionId },
+    /// Keeps entries that leave a log among the [discarded logs](crate::DiscardedLogs), durably.
+    Discard { partition: PartitionId, what: Discard, provenance: Provenance },
+    /// Removes discarded logs.
+    RemoveDiscarded { partition: PartitionId, directories: Vec<PathBuf> },
+}
+
+/// What a [`Job::Discard`] keeps.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Discard {
+    /// The partition's home, after its tombstone is durable.
+    Log,
+    /// A generation that no meta record refers to any more.
+    Generation(u64),
+    /// A part of the current generation.
+    Segments {
+        generation: u64,
+        /// Files that leave the log.
+        moved: Vec<PathBuf>,
+        /// The number of each segment that is about to be overwritten, and the positions of its frames that are kept.
+        copied: Vec<(u64, Range<u64>)>,
+    },
 }
 
 impl Job {
@@ -185,7 +209,8 @@ impl Job {
             | Job::Install { partition, .. }
             | Job::Remove { partition, .. }
             | Job::RemoveLog { partition }
-            | Job::SetAside { partition } => *partition,
+            | Job::Discard { partition, .. }
+            | Job::RemoveDiscarded { partition, .. } => *partition,
             Job::Index(job) => job.partition,
         }
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use caudal_broker_base::ids::{Index, Offset};
 
+use super::clean::Source;
 use super::contents::Contents;
 use super::damage::Hole;
 use super::pages::{From, Pages};
@@ -73,6 +74,36 @@ impl Reader {
             }
             return Ok(Some(Scrubbed { sequence, damaged: holes.len() }));
         }
+    }
+
+    /// Scrubs the segment or the clean file from which an offset is read, and returns the offset after it. Damage is noted. `None`
+    /// if this replica does not have the offset yet.
+    ///
+    /// # Errors
+    /// As [`Reader::scrub`].
+    pub fn scrub_offset(&self, offset: Offset, pace: &Arc<dyn Pace>) -> io::Result<Option<Offset>> {
+        let segments = self.shared().segments();
+        let layout = Arc::clone(&self.shared().clean.layout());
+        if offset < layout.local_start {
+            return Ok(Some(layout.local_start));
+        }
+        let until = match layout.source(offset) {
+            Source::File(_) => return Ok(self.scrub_clean(offset, pace)?.map(|(next, _)| next)),
+            Source::Missing(_) | Source::Remote => return Ok(None),
+            Source::Segments { until } => until,
+        };
+
+        let (sequence, next) = match segments.sealed.iter().find(|sealed| sealed.tip.next_offset > offset) {
+            Some(sealed) => (sealed.header.sequence, sealed.tip.next_offset),
+            None => (segments.active.sequence, segments.active.next_offset()),
+        };
+        self.scrub(sequence - 1, pace)?;
+        Ok(Some(next.min(until)).filter(|next| *next > offset))
+    }
+
+    /// Whether the log lacks records that it must fetch from another replica.
+    pub fn lacks_records(&self) -> bool {
+        !self.shared().missing().is_empty()
     }
 
     /// Whether the log has been opened again. Damage that this reader finds from now on is not repaired.

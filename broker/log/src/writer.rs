@@ -21,6 +21,7 @@ use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::cut::Cut;
+pub use self::cut::Truncation;
 use self::indexing::Indexing;
 use self::journaling::Journaled;
 use self::plan::{PendingJob, Planned};
@@ -144,7 +145,7 @@ impl Log {
             return Err(self.broken("this log is quarantined, so it accepts no entries"));
         }
         if first.index <= self.appended.index {
-            self.truncate(first.index, false)?;
+            self.truncate(first.index, Truncation::default())?;
         }
         for entry in entries {
             self.check(entry)?;
@@ -201,6 +202,11 @@ impl Log {
     /// The end of the last accepted entry, which may still be waiting.
     pub fn last(&self) -> (Index, Term, Offset) {
         (self.appended.index, self.appended.term, self.appended.next_offset)
+    }
+
+    /// The offset after the records in the sealed segments.
+    pub fn sealed_end(&self) -> Offset {
+        self.active.contents.base.next_offset
     }
 
     /// The chain value of the last written entry.

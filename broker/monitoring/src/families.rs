@@ -58,7 +58,8 @@ families! {
     CLOCK_AHEAD Gauge "caudal_clock_ahead_seconds" "How far a broker's clock is ahead of the time that this broker uses; negative if it is behind";
     SCRUB_READ Counter "caudal_scrub_read_bytes_total" "Bytes of local logs that the scrub has checked for corruption";
     SCRUB_DAMAGE Counter "caudal_scrub_damage_total" "Damaged ranges found by the scrub";
-    LOG_SIZE Gauge "caudal_log_size_bytes" "Total size of the entries in all local logs";
+    LOG_SIZE Gauge "caudal_log_size_bytes" "Total size of the entries in all local logs, and of the discarded logs";
+    DISCARDED_SIZE Gauge "caudal_discarded_bytes" "Size of the discarded logs, which are kept until other copies are verified";
 
     PRODUCED_RECORDS Counter "caudal_topic_produced_records_total" "Records written, excluding duplicates";
     PRODUCED_BYTES Counter "caudal_topic_produced_bytes_total" "Bytes of the batches written, as sent by producers";

@@ -32,7 +32,7 @@ impl Node {
                 self.forget(id);
             } else {
                 // The old replica here is removed, and a new one takes its place.
-                self.remove(id, before);
+                self.remove(id, before, true);
             }
         }
         let born = match placement.successor {
@@ -53,13 +53,13 @@ impl Node {
         self.partitions.insert(id, Partition::new(id, topic, config, placement));
     }
 
-    /// Removes the replica here: its topic was deleted, or it was moved.
-    pub(super) fn remove(&mut self, id: PartitionId, replica: ReplicaId) {
+    /// Removes the replica here: its topic was deleted, or it was moved or replaced.
+    pub(super) fn remove(&mut self, id: PartitionId, replica: ReplicaId, is_replaced: bool) {
         if self.partitions.get(&id).is_some_and(|known| known.placement().here > replica) {
             return;
         }
         self.forget(id);
-        self.shard.outputs.push_back(Output::Delete { partition: id, replica });
+        self.shard.outputs.push_back(Output::Delete { partition: id, replica, is_replaced });
     }
 
     /// Whether this shard should delete a log that it found on the disk. `replica` is `None` if the log has no record.

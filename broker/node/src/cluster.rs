@@ -132,6 +132,7 @@ impl Node {
             epoch: 0,
             remote_epoch: Default::default(),
             term_floor: Default::default(),
+            shrinks: false,
         }
     }
 

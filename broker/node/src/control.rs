@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_balancer::Reconciler;
-use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Term, TopicId};
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
@@ -233,7 +233,11 @@ impl Node {
             if let Some(gone) =
                 lived.filter(|lived| lives.as_ref().is_none_or(|lives| !lives.goes_on_from(lived.here)))
             {
-                self.tell_shard(partition, ShardMessage::Delete { partition, replica: gone.here });
+                let is_replaced = lives.is_some();
+                self.tell_shard(
+                    partition,
+                    ShardMessage::Delete { partition, replica: gone.here, is_replaced },
+                );
             }
             if let Some(placement) = lives {
                 let accepted_losses = accepted_losses::of(topic, partition.partition);
@@ -250,7 +254,8 @@ impl Node {
         let here = self.options.identity.node;
         for (partition, placement) in topic.placements() {
             if let Some(placement) = placement_on(topic, placement, here) {
-                self.tell_shard(partition, ShardMessage::Delete { partition, replica: placement.here });
+                let replica = placement.here;
+                self.tell_shard(partition, ShardMessage::Delete { partition, replica, is_replaced: false });
             }
         }
     }
@@ -335,7 +340,20 @@ fn placement_on(topic: &Topic, placement: &PartitionPlacement, node: NodeId) -> 
         epoch: placement.epoch,
         remote_epoch: topic.remote_epoch(placement),
         term_floor: placement.term_floor,
+        shrinks: !topic.id.holds_state()
+            && placement.wanted().len() < placement.replicas.len()
+            && placement.wanted().iter().all(|replica| placement.replicas.contains(replica)),
     })
+}
+
+/// What a replica has applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Applied {
+    pub index: Index,
+    /// The offset after the records up to that entry.
+    pub next_offset: Offset,
+    /// Whether that includes everything that was committed before the replica opened, or before the current term.
+    pub is_caught_up: bool,
 }
 
 /// The state of a replica's Raft group, for tests that compare brokers.
@@ -368,6 +386,33 @@ impl Node {
             last: replica.last_index(),
             persisted: replica.persisted_index(),
         })
+    }
+
+    /// `None` if the replica here does not take part.
+    pub fn applied(&self, id: PartitionId) -> Option<Applied> {
+        let partition = self.partitions.get(&id)?;
+        let replica = partition.replica()?;
+        let index = replica.applied();
+        Some(Applied {
+            index,
+            next_offset: replica.offset_after(index),
+            is_caught_up: partition.is_caught_up(),
+        })
+    }
+
+    /// Whether a move waits until the log here has been verified.
+    pub fn awaits_verification(&self, id: PartitionId) -> bool {
+        self.partitions.get(&id).is_some_and(Partition::awaits_verification)
+    }
+
+    /// The catalog that this shard last received; `None` until it has caught up.
+    pub fn current_catalog(&self) -> Option<&Catalog> {
+        self.shard.topics.as_deref().filter(|_| self.shard.is_caught_up)
+    }
+
+    /// Whether the broker's disk has no space left.
+    pub fn is_disk_full(&self) -> bool {
+        self.shard.demotion.verdict().is_disk_full
     }
 
     /// The voters that the replica here knows, and the last change of them; `None` if it does not take part.

@@ -77,6 +77,8 @@ pub struct Verdict {
     pub is_stale: bool,
     /// Retention and compaction use the last known settings.
     pub waives_confirmation: bool,
+    /// Discarded logs must make room.
+    pub is_disk_full: bool,
 }
 
 /// The result of one step of the [`Monitor`].

@@ -270,6 +270,8 @@ pub enum LogEvent {
     LossAccepted(Offset),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
     Compare,
+    /// The result of [`Output::Verify`]: the other replicas have nothing that the log lacks.
+    Verified,
 }
 
 /// Disk space. It is reserved before an entry is proposed, so that a full disk causes a refusal, and entries that Raft has
@@ -447,8 +449,11 @@ pub enum Output {
     },
     /// The topic's configuration has changed.
     Configure { partition: PartitionId, config: Arc<TopicConfig> },
-    /// A committed command has deleted the partition, or removed its replica here: delete the log.
-    Delete { partition: PartitionId, replica: ReplicaId },
+    /// A committed command has deleted the partition, or removed its replica here: delete the log. If another replica takes its
+    /// place, discard it instead.
+    Delete { partition: PartitionId, replica: ReplicaId, is_replaced: bool },
+    /// Read the whole log from the disk, and repair it if necessary. [`LogEvent::Verified`] must follow.
+    Verify(PartitionId),
     /// Delete the logs whose deletion this broker has missed, as far as this catalog proves it.
     RemoveLeftovers(Arc<Catalog>),
     /// Set the log start. Segments below it are deleted once `applied` is stored.

@@ -64,7 +64,7 @@ use caudal_proto::peer;
 
 use crate::limits::{EAGER_ANNOUNCEMENT_TICKS, HAND_OVER_TICKS};
 use control::Control;
-pub use control::Probe;
+pub use control::{Applied, Probe};
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
     AWAITS_ADOPTION, Acks, Batch, BatchTransaction, CONTROL_LOST_END, Call, CleanOrder, CleanOutput,
@@ -444,7 +444,9 @@ impl Node {
             ShardMessage::Assign { partition, placement, config, topic, .. } => {
                 self.assign(partition, placement, config, topic);
             }
-            ShardMessage::Delete { partition, replica } => self.remove(partition, replica),
+            ShardMessage::Delete { partition, replica, is_replaced } => {
+                self.remove(partition, replica, is_replaced)
+            }
             ShardMessage::Registered(node) => {
                 self.shard.node = Some(node);
                 self.shard.dirty.extend(self.partitions.keys());

@@ -26,6 +26,8 @@ pub struct ReplicaPlacement {
     pub remote_epoch: Epoch,
     /// Only a leader with a higher term accepts writes.
     pub term_floor: Term,
+    /// Whether a move removes replicas without adding one, whose copying would verify the records.
+    pub shrinks: bool,
 }
 
 impl ReplicaPlacement {

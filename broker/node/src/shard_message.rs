@@ -30,6 +30,8 @@ pub enum ShardMessage {
         partition: PartitionId,
         /// The removed replica.
         replica: ReplicaId,
+        /// Whether another replica of the partition takes its place on this broker.
+        is_replaced: bool,
     },
     /// The cluster has given this broker its id.
     Registered(NodeId),

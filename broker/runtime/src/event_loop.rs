@@ -366,6 +366,9 @@ impl EventLoop {
                 ShardEffect::Damage { partition, text } => {
                     self.note_problem(ProblemKind::Damaged, partition, text)
                 }
+                ShardEffect::Discarded { partition, bytes } => {
+                    self.parts.views.discarded.set(partition, bytes)
+                }
                 ShardEffect::EarlierLoss { partition, text } => {
                     self.note_problem(ProblemKind::EarlierLoss, partition, text)
                 }

@@ -2,6 +2,7 @@
 //! does no I/O: the services that do depend on it.
 
 pub mod demotion;
+pub mod discarded;
 pub mod isolation;
 mod leaders;
 pub mod move_rate;
@@ -26,6 +27,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use self::demotion::Demotion;
+use self::discarded::DiscardedSizes;
 use self::isolation::Isolation;
 use self::move_rate::MoveRate;
 use self::partition_view::PartitionView;
@@ -47,6 +49,7 @@ pub struct Views {
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
     pub demotion: Demotion,
+    pub discarded: DiscardedSizes,
     pub move_rate: MoveRate,
     /// The scrub's progress.
     pub scrub: Scrub,
@@ -79,6 +82,7 @@ impl Views {
             usage: UsageSources::default(),
             isolation: Isolation::default(),
             demotion: Demotion::new(shards),
+            discarded: DiscardedSizes::default(),
             move_rate: MoveRate::default(),
             scrub: Scrub::default(),
             partitions: RwLock::default(),

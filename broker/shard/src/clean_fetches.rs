@@ -4,17 +4,19 @@
 //! of the cleaner treats as dirty. Readers wait meanwhile, and get an error only when every responding replica was asked.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_log::{
-    CleanError, CleanPlan, CleanProgress, CleanWriter, OffsetRange, ReadError, Reader, pack_batches,
-    unpack_batches,
+    CleanError, CleanPlan, CleanProgress, CleanWriter, DiscardedLogs, DiscardedRecords, OffsetRange,
+    ReadError, Reader, Scanned, Survivors, pack_batches, unpack_batches,
 };
 use caudal_broker_node::{LogEvent, Now};
 use caudal_proto::peer;
 
 use super::cleaning::{Activity, plan};
+use super::discards::Available;
 use super::reading::Work;
 use super::{Shard, ShardEffect};
 use crate::limits::{CLEAN_FETCHES_AT_ONCE, PEER_MESSAGE_BYTES_MAX, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS};
@@ -33,6 +35,8 @@ pub(super) struct Fetch {
     /// The lowest offset at which one of them has records again.
     lacking_to: Offset,
     since: u64,
+    /// Whether this replica's discarded logs are being read.
+    is_searching: bool,
     /// How many files the writer had completed when it came back last.
     installed: u64,
 }
@@ -63,28 +67,43 @@ impl Store {
     }
 }
 
+/// A replica's discarded logs, and what may be restored from them.
+pub(super) type Fallback = (Arc<DiscardedLogs>, Survivors);
+
 /// The response to a request for the records from `first` to before `next`; `None` if it is unknown whether this replica
 /// has them.
 pub(super) fn read_range(
     reader: &Reader,
     (first, next): (Offset, Offset),
     clean_to: Offset,
+    fallback: Option<&Fallback>,
 ) -> Option<peer::CleanRange> {
     let response =
         peer::CleanRange { first: first.0, response: true, clean_to: clean_to.0, ..Default::default() };
     let lacks_to = |to: Offset| peer::CleanRange { next: to.min(next).0, lacks: true, ..response.clone() };
+    let found = |scanned: Scanned| peer::CleanRange {
+        next: scanned.next.0,
+        batches: pack_batches(&scanned.batches),
+        ..response.clone()
+    };
     match reader.scan(first, next, PEER_MESSAGE_BYTES_MAX as usize) {
-        Ok(scanned) => Some(peer::CleanRange {
-            next: scanned.next.0,
-            batches: pack_batches(&scanned.batches),
-            ..response
-        }),
+        Ok(scanned) => Some(found(scanned)),
         // The damage lies further on: after a gap, or where the marker of a transaction may be.
         Err(ReadError::Damaged { first: damaged, .. }) if damaged >= next => None,
         Err(ReadError::Damaged { first: damaged, .. }) if damaged > first => {
-            read_range(reader, (first, damaged), clean_to)
+            read_range(reader, (first, damaged), clean_to, fallback)
         }
-        Err(ReadError::Damaged { last, .. }) => Some(lacks_to(last.plus(1))),
+        Err(ReadError::Damaged { last, .. }) => {
+            let Some((logs, survivors)) = fallback else { return Some(lacks_to(last.plus(1))) };
+            let range = (first, next.min(last.plus(1)));
+            match logs.scan(range, survivors, PEER_MESSAGE_BYTES_MAX as usize).ok()? {
+                DiscardedRecords::Found(scanned) => {
+                    mark!("discarded: compacted records are restored");
+                    Some(found(scanned))
+                }
+                DiscardedRecords::LacksTo(offset) => Some(lacks_to(offset)),
+            }
+        }
         Err(ReadError::BelowStart { log_start, .. }) => Some(lacks_to(log_start)),
         Err(ReadError::Remote { .. }) => Some(lacks_to(reader.local_start())),
         Err(_) => None,
@@ -174,6 +193,7 @@ impl Shard {
             lacking: BTreeSet::new(),
             lacking_to: range.last.plus(1),
             since: self.ticks,
+            is_searching: false,
             installed: 0,
         }));
     }
@@ -204,6 +224,11 @@ impl Shard {
         if let Some(source) = source {
             return fetch.asked.push(source);
         }
+        if self.search_own_discarded(now, partition, first) {
+            return;
+        }
+
+        let Some(fetch) = self.fetch(partition) else { return };
         mark!("cleaner: no reachable replica has the missing records");
         let lost = OffsetRange { first, last: Offset(fetch.lacking_to.0 - 1) };
         fetch.next = first;
@@ -221,6 +246,43 @@ impl Shard {
             open.log.confirm_missing_without(lost, peers.abandoned);
         }
         self.store(now, partition, peer::CleanRange { next: first.0, ..Default::default() }, true);
+    }
+
+    /// The last resort of a fetch. Returns whether it waits for the result.
+    fn search_own_discarded(&mut self, now: Now, partition: PartitionId, first: Offset) -> bool {
+        let Some(own) = self.logs.get(&partition).map(|open| ReplicaId(open.meta.replica_id)) else {
+            return false;
+        };
+        let has_discarded = !matches!(self.discards.available(partition), Available::None);
+        let Some(fetch) = self.fetch(partition).filter(|it| has_discarded && !it.lacking.contains(&own))
+        else {
+            return false;
+        };
+
+        // A search without a result is repeated when the request expires.
+        if !std::mem::replace(&mut fetch.is_searching, true) {
+            let next = fetch.lacking_to;
+            fetch.asked.push(own);
+            if !self.read_clean_range(now, partition, own, (first, next), false) {
+                self.fetch(partition).into_iter().for_each(|fetch| fetch.is_searching = false);
+            }
+        }
+        true
+    }
+
+    /// Handles the result of [`Shard::search_own_discarded`].
+    pub(super) fn own_discarded_scanned(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        own: ReplicaId,
+        range: peer::CleanRange,
+    ) {
+        let Some(fetch) = self.fetch(partition) else { return };
+        fetch.is_searching = false;
+        if range.next > range.first {
+            self.fetch_received(now, partition, own, range);
+        }
     }
 
     pub(super) fn give_up_missing(&mut self, partition: PartitionId, range: OffsetRange, is_confirmed: bool) {
@@ -313,7 +375,7 @@ impl Shard {
         }
     }
 
-    /// Reads records for another replica on another thread.
+    /// Reads records for a replica on another thread. Returns `false` if it has to ask again.
     pub(super) fn read_clean_range(
         &mut self,
         now: Now,
@@ -321,10 +383,18 @@ impl Shard {
         to: ReplicaId,
         range: (Offset, Offset),
         can_wait: bool,
-    ) {
-        let Some(open) = self.logs.get(&partition) else { return };
+    ) -> bool {
+        let Some(open) = self.logs.get(&partition) else { return false };
+        let fallback = match self.discards.available(partition) {
+            Available::None => None,
+            Available::Unknown => return false,
+            Available::Logs(logs) => Some(Box::new((logs, open.survivors(now)))),
+        };
+
         let ordered = open.cleaning.as_ref().map(|cleaning| cleaning.order.clean_to).unwrap_or_default();
         let clean_to = ordered.max(open.clean_progress(now).clean_to);
-        self.work_on(partition, Work::ReadClean { to, range, clean_to, can_wait });
+        let is_own = to.0 == open.meta.replica_id;
+        self.work_on(partition, Work::ReadClean { to, range, clean_to, can_wait, fallback, is_own });
+        true
     }
 }

@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use caudal_broker_base::ids::{Index, Offset, PartitionId};
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_log::{CleanError, CleanPlan, CleanProgress, CleanWriter, Fatal, OffsetRange, paths};
 use caudal_broker_node::{CleanOrder, CleanOutput, LogEvent, Now};
 use caudal_broker_state::TopicConfig;
+use caudal_proto::peer;
 
 use super::clean_fetches::Fetch;
 use super::{OpenLog, Shard, ShardEffect};
@@ -23,6 +24,8 @@ pub enum CleanStep {
     Installed,
     /// A run has ended.
     Cleaned { number: u64, result: Result<(), CleanError> },
+    /// The replica's own discarded logs have been searched for records that it lacks.
+    Searched { own: ReplicaId, range: peer::CleanRange },
     /// Records from another replica are written.
     Stored { number: u64, result: Result<Box<CleanWriter>, CleanError> },
 }
@@ -55,6 +58,8 @@ pub(super) struct Cleaning {
     pub(super) retry_fetch_at: u64,
     /// Why the last activity failed, and the tick until which no run begins.
     pub(super) failure: Option<(String, u64)>,
+    /// Whether the last activity failed for lack of disk space.
+    pub(super) lacks_room: bool,
     /// The tick at which offsets that no replica had are requested again.
     pub(super) retry_lost_at: u64,
     /// Lost offsets that an operator has given up and that no clean file covers yet, in descending order.
@@ -129,7 +134,7 @@ impl Shard {
             CleanOutput::Order(order) => self.follow_order(now, partition, order),
             CleanOutput::Requested(source) => self.fetch_requested(now, partition, source),
             CleanOutput::Read { to, first, next, can_wait } => {
-                self.read_clean_range(now, partition, to, (first, next), can_wait)
+                self.read_clean_range(now, partition, to, (first, next), can_wait);
             }
             CleanOutput::Received { from, range } => self.fetch_received(now, partition, from, range),
             CleanOutput::Skip(ranges) => self.skip_lost(now, partition, ranges),
@@ -203,6 +208,9 @@ impl Shard {
     pub(super) fn clean_step(&mut self, now: Now, partition: PartitionId, step: CleanStep) {
         match step {
             CleanStep::Installed => {}
+            CleanStep::Searched { own, range } => {
+                return self.own_discarded_scanned(now, partition, own, range);
+            }
             CleanStep::Cleaned { result: Err(CleanError::Fatal(fatal)), .. }
             | CleanStep::Stored { result: Err(CleanError::Fatal(fatal)), .. } => {
                 return self.compacted.fatal = Some(fatal);
@@ -235,6 +243,7 @@ impl Shard {
             // A fetch is what repairs the damage that a run has met.
             cleaning.retry_fetch_at =
                 if matches!(result, Ok(()) | Err(CleanError::Read(_))) { 0 } else { until };
+            cleaning.lacks_room = matches!(result, Err(CleanError::NoSpace));
             cleaning.failure = result.err().map(|error| (error.to_string(), until));
         }
     }
@@ -256,8 +265,8 @@ impl Shard {
         };
         let lost = progress.lost.first().map(|range| {
             format!(
-                "offsets {} to {} are damaged or missing on every replica{exception}: give these records up with {}",
-                range.first, range.last, open.accept_loss_command(partition)
+                "offsets {} to {} are damaged or missing on every replica{exception}: give these records up with {}{}",
+                range.first, range.last, open.accept_loss_command(partition), self.discarded_advice(partition)
             )
         });
         let failure = || open.cleaning.as_ref()?.failure.as_ref().map(|(why, _)| why.clone());

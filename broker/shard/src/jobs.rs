@@ -84,6 +84,7 @@ impl Shard {
                 Owner::Snapshot(partition) => self.snapshot_done(now, partition, result),
                 Owner::Restart(partition) => self.restart_job_done(partition, result),
                 Owner::Install(partition, number) => self.repair_job_done(now, partition, number, result),
+                Owner::Discarded(partition) => self.discard_job_done(partition),
                 Owner::Unfinished(_) | Owner::Nobody => {}
             }
         }

@@ -5,6 +5,7 @@ use caudal_broker_log::paths;
 use caudal_broker_state::Catalog;
 
 use super::Shard;
+use super::opening::Successor;
 use super::records::LogState;
 
 impl Shard {
@@ -18,7 +19,7 @@ impl Shard {
             all.filter(|(id, replica)| self.node.is_leftover(catalog, *id, *replica)).collect();
         for (partition, replica) in leftovers {
             tracing::info!(%partition, "deleting a leftover log: its topic was deleted, or its replica has moved");
-            self.delete(partition, replica.unwrap_or(ReplicaId(0)));
+            self.delete(partition, replica.unwrap_or(ReplicaId(0)), Successor::None);
             self.logs.forget_if_absent(&partition);
         }
     }

@@ -18,6 +18,7 @@ pub mod cleaner;
 mod cleaning;
 pub mod control_rebuild;
 mod direct_syncs;
+mod discards;
 pub mod follower_reads;
 mod indexing;
 mod jobs;
@@ -39,6 +40,7 @@ pub mod start;
 mod successors;
 mod tiering;
 pub mod uploads;
+mod verifications;
 pub mod write_credit;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -67,6 +69,7 @@ pub use direct_syncs::{DirectSync, DirectSyncDone, SyncPriority};
 pub use reading::LogRead;
 pub use repairs::RepairStep;
 pub use tiering::TierTask;
+pub use verifications::Verified;
 
 /// An input of a shard.
 #[derive(Debug)]
@@ -80,6 +83,8 @@ pub enum ShardInput {
     Clean(PartitionId, CleanStep),
     /// A job on the remote store has ended.
     Tier(PartitionId, Box<(TierJob, Result<TierDone, TierFailure>)>),
+    /// A step of a log's verification that ran on another thread.
+    Verified(PartitionId, Box<Verified>),
     /// Another program may have deleted the partition's active segment.
     FileDeleted(PartitionId),
 }
@@ -127,6 +132,11 @@ pub enum ShardEffect {
         /// A description for operators; `None` if there is no damage.
         text: Option<String>,
     },
+    /// The size of a partition's discarded logs has changed.
+    Discarded {
+        partition: PartitionId,
+        bytes: u64,
+    },
     /// A warning about records that an earlier release has given up; `None` if there are none.
     EarlierLoss {
         partition: PartitionId,
@@ -160,6 +170,8 @@ pub struct Shard {
     deleted: BTreeMap<PartitionId, ReplicaId>,
     repairs: repairs::Repairs,
     losses: losses::Losses,
+    discards: discards::Discards,
+    verifications: verifications::Verifications,
     compacted: cleaning::CompactedLogs,
     tiered: tiering::TieredLogs,
     indexing: indexing::Indexing,
@@ -254,6 +266,8 @@ enum Owner {
     Install(PartitionId, u64),
     /// The removal of the file that a repair has left.
     Unfinished(PartitionId),
+    /// A change of the discarded logs.
+    Discarded(PartitionId),
     Nobody,
 }
 
@@ -267,6 +281,8 @@ impl Shard {
         Shard {
             control: options.first_control.unwrap_or(options.node.identity.control),
             indexing: indexing::Indexing::new(options.node.shards),
+            discards: discards::Discards::found(&*options.fs, &options.root, &options.node),
+            verifications: verifications::Verifications::default(),
             node: Node::new(options.node),
             fs: options.fs,
             root: options.root,
@@ -302,6 +318,9 @@ impl Shard {
             ShardInput::Repair(step) => return self.repair_step(now, step),
             ShardInput::Clean(partition, step) => return self.clean_step(now, partition, step),
             ShardInput::Tier(partition, done) => return self.tier_done(now, partition, *done),
+            ShardInput::Verified(partition, verified) => {
+                return self.verification_step_done(partition, *verified);
+            }
             ShardInput::FileDeleted(partition) => return self.restore_file(partition),
         };
         match &input {
@@ -347,6 +366,8 @@ impl Shard {
             self.look_for_damage(now);
             self.look_for_losses(now);
             self.look_at_compacted(now);
+            self.look_at_discarded(now);
+            self.look_at_verifications(now);
             self.look_at_tiered(now);
             for (partition, expired) in self.node.expire_producers(now) {
                 if let Some(open) = self.logs.get_mut(&partition) {

@@ -3,15 +3,16 @@
 //!
 //! 1. jobs create the new generation's folder, its first segment, its producers, and the state machine's snapshot;
 //! 2. a round writes the meta record that refers to all of it, and syncs it;
-//! 3. the log is opened, and a job removes the old generation.
+//! 3. the log is opened, and a job discards the old generation, or removes it if its records have been deleted.
 //!
 //! A crash before the record is durable leaves the old log as it was; after that the new one counts.
 
-use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{Job, JobDone, Jumped, MetaField, PartitionMeta, paths};
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Discard, Job, JobDone, Jumped, MetaField, PartitionMeta, Provenance, paths};
 use caudal_broker_node::{LogEvent, Now, producers_of, start_of, voters_of};
 use caudal_proto::peer;
 
+use super::discards::provenance_of;
 use super::records::LogState;
 use super::{OpenLog, Owner, Shard};
 
@@ -20,10 +21,14 @@ pub(super) struct RestartingLog {
     jumped: Jumped,
     meta: PartitionMeta,
     snapshot: Box<peer::Snapshot>,
+    /// Whether the old log has records that the partition still has.
+    has_records: bool,
     /// How many jobs are not done.
     jobs: usize,
     /// The disk had no room for one of them: all are tried again once a second.
     no_room: bool,
+    /// That has happened at least once.
+    has_lacked_room: bool,
     /// The round that writes the record, once it was sent.
     recorded: Option<u64>,
 }
@@ -32,6 +37,15 @@ impl RestartingLog {
     /// The replica that the log belongs to.
     pub(super) fn replica(&self) -> ReplicaId {
         ReplicaId(self.meta.replica_id)
+    }
+
+    pub(super) fn has_lacked_room(&self) -> bool {
+        self.has_lacked_room
+    }
+
+    /// What is known about the old log.
+    pub(super) fn provenance(&self) -> Provenance {
+        provenance_of(&self.meta)
     }
 
     /// The log's record if the restart is given up: the old one, unless the new one is already being written.
@@ -54,6 +68,8 @@ impl Shard {
     ) {
         let Some(open) = self.logs.take_open(&partition) else { return };
         let OpenLog { log, meta, .. } = open;
+        let first_kept = log.start().next_offset.max(Offset(snapshot.log_start));
+        let has_records = log.last().2 > first_kept && !partition.topic.holds_state();
         drop(log);
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
@@ -66,8 +82,16 @@ impl Shard {
             vote,
             snapshot: (Index(snapshot.state_index), Term(snapshot.state_term)),
         };
-        let mut restarting =
-            RestartingLog { jumped, meta, snapshot, jobs: 0, no_room: false, recorded: None };
+        let mut restarting = RestartingLog {
+            jumped,
+            meta,
+            snapshot,
+            has_records,
+            jobs: 0,
+            no_room: false,
+            has_lacked_room: false,
+            recorded: None,
+        };
         self.build(partition, &mut restarting);
         self.logs.set(partition, LogState::Restarting(Box::new(restarting)));
     }
@@ -90,6 +114,7 @@ impl Shard {
         let Some(restarting) = self.logs.restarting_mut(&partition) else { return };
         restarting.jobs -= 1;
         restarting.no_room |= matches!(done, JobDone::NoSpace);
+        restarting.has_lacked_room |= restarting.no_room;
         if restarting.jobs == 0 && !restarting.no_room {
             restarting.recorded = Some(self.rounds + 1);
             let what = MetaField::Jumped(Box::new(restarting.jumped.clone()));
@@ -117,14 +142,20 @@ impl Shard {
             if recorded.is_none_or(|at| at > number) {
                 continue;
             }
-            let Some(RestartingLog { jumped, meta, .. }) = self.logs.take_restarting(&partition) else {
+            let Some(RestartingLog { jumped, meta, has_records, .. }) = self.logs.take_restarting(&partition)
+            else {
                 continue;
             };
             let (generation, before) = (meta.generation, meta.snapshot_index);
+            let provenance = provenance_of(&meta);
             let what = MetaField::Jumped(Box::new(jumped));
             match PartitionMeta::after(Some(meta), &caudal_broker_log::MetaChange { partition, what }) {
                 Ok(meta) => {
-                    self.job(Owner::Nobody, Job::RemoveGeneration { partition, generation });
+                    if has_records {
+                        self.discard(partition, Discard::Generation(generation), provenance);
+                    } else {
+                        self.job(Owner::Nobody, Job::RemoveGeneration { partition, generation });
+                    }
                     if before > 0 && before != meta.snapshot_index {
                         let home = paths::partition_home(&self.root, partition);
                         let files = vec![paths::snapshot_path(&home, Index(before))];

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{
-    Epoch, Fs, Job, Log, LogConfig, LogStart, MARK_UNKNOWN, MetaChange, MetaField, OpenError, PartitionMeta,
-    Recovered, UncommittedTail, Voters,
+    Discard, Epoch, Fs, Job, Log, LogConfig, LogStart, MARK_UNKNOWN, MetaChange, MetaField, OpenError,
+    PartitionMeta, Provenance, Recovered, UncommittedTail, Voters,
 };
 use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
 use caudal_broker_node::{Input, LogEvent, Now};
@@ -14,6 +14,7 @@ use caudal_broker_state::{SuccessorReplica, TopicConfig};
 use caudal_broker_tiered::Adopted;
 
 use super::adoption::{Adoption, start_after};
+use super::discards::provenance_of;
 use super::records::{Found, LogState, Topic};
 use super::replica_start::replica_start;
 use super::{Creating, OpenLog, Owner, Shard, ShardEffect, log_config};
@@ -56,6 +57,15 @@ impl ReplicaToOpen {
     }
 }
 
+/// What follows a replica that is deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Successor {
+    /// The partition has been deleted, or other brokers have verified copies of it.
+    None,
+    /// Another replica on this broker, which has yet to copy the records.
+    Here,
+}
+
 /// A function that opens a log.
 type OpenLogBy =
     fn(Arc<dyn Fs>, &Path, PartitionId, &PartitionMeta, LogConfig) -> Result<Recovered, OpenError>;
@@ -81,7 +91,7 @@ impl Shard {
                 return self.take_over(now, partition, (successor, adopted));
             }
             // The command that deleted it is older than the snapshot that this start began with.
-            self.delete(partition, before);
+            self.delete(partition, before, Successor::Here);
         }
         match self.logs.take_found(&partition).map(|Found { meta, log }| (meta, log)) {
             Some((meta, Ok(recovered))) => self.opened(now, partition, meta, recovered),
@@ -172,7 +182,10 @@ impl Shard {
         let of_log = log_config_of(partition, &self.logs.topic(&partition).config);
         match open(Arc::clone(&self.fs), &self.root, partition, &meta, of_log) {
             Ok(recovered) => self.opened(now, partition, meta, recovered),
-            Err(error) => self.open_failed(now, partition, &meta, &error),
+            Err(error) => {
+                self.open_failed(now, partition, &meta, &error);
+                self.logs.set(partition, LogState::found(meta, Err(error)));
+            }
         }
     }
 
@@ -207,6 +220,7 @@ impl Shard {
         }
         self.quarantine_if_damaged(partition, &mut meta, &mut recovered);
         self.restore_losses(partition, &recovered.log);
+        self.verifications.cancel(partition);
         recovered.log.set_config(log_config_of(partition, &config));
         recovered.log.use_journal(!config.is_paced());
         let mut replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
@@ -283,7 +297,7 @@ impl Shard {
         }
     }
 
-    pub(super) fn delete(&mut self, partition: PartitionId, replica: ReplicaId) {
+    pub(super) fn delete(&mut self, partition: PartitionId, replica: ReplicaId, successor: Successor) {
         let creating = self.logs.creating_mut(&partition).map(|creating| creating.replica);
         if self.logs.state(&partition).replica().max(creating) > Some(replica) {
             // An old command of the control log, applied again at a start: this replica is newer.
@@ -297,8 +311,7 @@ impl Shard {
         let in_flight =
             self.in_flight.as_ref().is_some_and(|round| round.created.iter().any(|(id, _)| *id == partition));
         let state = self.logs.set(partition, LogState::Absent);
-        // Without its segments, the clean files of the only replica still hold records that exist nowhere else.
-        let unread = matches!(&state, LogState::Found(found) if found.log.as_ref().is_err_and(|error| error.is_unread() || found.meta.is_alone() && self.has_clean_files(partition)));
+        let provenance = self.provenance(partition, &state);
         let recorded = match state {
             LogState::Creating(creating) => in_flight || creating.recorded.is_some(),
             state => state.replica().is_some(),
@@ -309,9 +322,31 @@ impl Shard {
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
         self.repairs.remove(&partition);
-        let remove = if unread { Job::SetAside { partition } } else { Job::RemoveLog { partition } };
-        self.job(Owner::Nobody, remove);
+
+        // A state machine's successor gets the whole state from the leader's memory.
+        let has_successor = successor == Successor::Here && !partition.topic.holds_state();
+        if has_successor || provenance == Provenance::Unreadable {
+            self.discard(partition, Discard::Log, provenance);
+        } else {
+            self.job(Owner::Nobody, Job::RemoveLog { partition });
+        }
         self.effects.push_back(ShardEffect::Deleted { partition });
+    }
+
+    /// What is known about the log of a replica that is deleted.
+    fn provenance(&self, partition: PartitionId, state: &LogState) -> Provenance {
+        match state {
+            LogState::Found(found) => match &found.log {
+                Err(error) if error.is_unread() => Provenance::Unreadable,
+                // Without its segments, the clean files of the only replica still hold records that exist nowhere else.
+                Err(_) if found.meta.is_alone() && self.has_clean_files(partition) => Provenance::Unreadable,
+                Ok(_) | Err(_) => provenance_of(&found.meta),
+            },
+            LogState::Open(open) => provenance_of(&open.meta),
+            LogState::Reopening(meta) => provenance_of(meta),
+            LogState::Restarting(restarting) => restarting.provenance(),
+            LogState::Absent | LogState::Creating(_) | LogState::TakingOver(_) => Provenance::UNKNOWN,
+        }
     }
 }
 

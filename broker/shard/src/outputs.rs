@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Entry, Fatal, Job, MetaChange, MetaField, PartitionMeta, Voters};
+use caudal_broker_log::{Entry, Fatal, Job, MetaChange, MetaField, PartitionMeta, Truncation, Voters};
 use caudal_broker_node::{Effect, LogEvent, Now, Output};
 use caudal_display::duration::show_duration;
 use caudal_proto::name::GroupName;
 
-use super::opening::ReplicaToOpen;
+use super::opening::{ReplicaToOpen, Successor};
 use super::reading::{LogRead, Work};
 use super::records::Topic;
 use super::{Owner, Shard, ShardEffect, Snapshotting, Unsynced, log_config};
@@ -60,8 +60,9 @@ impl Shard {
                 }
                 self.effects.push_back(ShardEffect::Configured { partition, config });
             }
-            Output::Delete { partition, replica } => {
-                self.delete(partition, replica);
+            Output::Verify(partition) => self.verify(partition),
+            Output::Delete { partition, replica, is_replaced } => {
+                self.delete(partition, replica, if is_replaced { Successor::Here } else { Successor::None });
                 self.logs.forget_if_absent(&partition);
             }
             Output::RemoveLeftovers(catalog) => {
@@ -104,6 +105,7 @@ impl Shard {
         match output {
             Output::Reopen { partition }
             | Output::RestartLog { partition, .. }
+            | Output::Delete { partition, is_replaced: true, .. }
             | Output::Open { partition, .. } => {
                 self.logs.get(partition).map_or(Ok(()), |open| open.log.sync_journaled())
             }
@@ -190,7 +192,10 @@ impl Shard {
             for unsynced in &mut open.unsynced {
                 unsynced.last = unsynced.last.min(first.index.prev());
             }
-            if !open.log.truncate(first.index, open.meta.can_be_quarantined(partition))? {
+            // Any other entry proves that those which it replaces were never committed.
+            let keeps_records = first.replaces_damage() && !partition.topic.holds_state();
+            let must_be_intact = open.meta.can_be_quarantined(partition);
+            if !open.log.truncate(first.index, Truncation { must_be_intact, keeps_records })? {
                 mark!("quarantine: a truncation finds damage");
                 self.begin_quarantine(now, partition);
                 return Ok(());
@@ -203,6 +208,10 @@ impl Shard {
         open.unsynced.push_back(Unsynced { incarnation, ready, last, meta_round: open.meta_round });
         if open.meta_round > self.rounds || open.has_unwritten() {
             self.touched.insert(partition);
+        }
+        if open.log.is_keeping_records() {
+            mark!("discarded: loss entries truncate records that may have been acknowledged");
+            self.forget_discarded(partition);
         }
         self.tell_written(now, partition);
         self.tell_of_full(now, partition);

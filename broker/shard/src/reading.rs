@@ -5,13 +5,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{CleanError, Entry, ProducerFrame, Progress, Reader, Rebuild, Stretch, Uncached};
+use caudal_broker_log::{
+    CleanError, DiscardedLogs, Entry, ProducerFrame, Progress, Reader, Rebuild, Stretch, Uncached,
+};
 use caudal_broker_node::{Input, LogEvent};
 
 use caudal_proto::peer;
 
-use super::clean_fetches::{Store, read_range};
-use super::repairs::{Lending, RepairStep};
+use super::clean_fetches::{Fallback, Store, read_range};
+use super::repairs::{Lending, RepairStep, lend_discarded};
+use super::verifications::VerificationStep;
 use super::{CleanStep, ShardInput};
 use crate::limits::{CATCH_UP_BYTES, MOVE_READS_PER_SECOND, PEER_MESSAGE_BYTES_MAX};
 use crate::write_credit::WriteCredit;
@@ -36,6 +39,10 @@ pub(super) enum Work {
     CatchUp { incarnation: u64, can_wait: bool },
     /// Reads entries for a replica that has damaged ones.
     Lend { to: ReplicaId, wanted: peer::Entries, lending: Box<Lending> },
+    /// The same from the discarded logs, perhaps for the replica here.
+    LendDiscarded { to: ReplicaId, wanted: peer::Entries, logs: Arc<DiscardedLogs> },
+    /// Reads the next files of the log from the disk.
+    Verify(VerificationStep),
     /// Begins to repair a damaged stretch.
     Repair { number: u64, stretch: Stretch, producers: Option<Vec<ProducerFrame>> },
     /// Continues a repair with entries of another replica.
@@ -47,7 +54,15 @@ pub(super) enum Work {
     /// Ends a repair that has fetched only some of its entries.
     FinishPartly { number: u64, rebuild: Box<Rebuild> },
     /// Reads records of a compacted partition for a replica that lacks them.
-    ReadClean { to: ReplicaId, range: (Offset, Offset), clean_to: Offset, can_wait: bool },
+    ReadClean {
+        to: ReplicaId,
+        range: (Offset, Offset),
+        clean_to: Offset,
+        can_wait: bool,
+        fallback: Option<Box<Fallback>>,
+        /// Whether that is the replica here, which searches its discarded logs.
+        is_own: bool,
+    },
     /// Writes such records.
     StoreClean { number: u64, store: Box<Store> },
 }
@@ -58,6 +73,8 @@ impl LogRead {
         match self.work {
             Work::CatchUp { can_wait, .. } | Work::ReadClean { can_wait, .. } => Some(can_wait),
             Work::Lend { .. }
+            | Work::LendDiscarded { .. }
+            | Work::Verify(_)
             | Work::Repair { .. }
             | Work::GoOn { .. }
             | Work::FinishPartly { .. }
@@ -94,7 +111,15 @@ impl LogRead {
                 let message = attempt(|| lending.run(partition, &reader));
                 ShardInput::Repair(RepairStep::Lent { partition, to, wanted, message })
             }
-            Work::ReadClean { to, range, clean_to, .. } => {
+            Work::LendDiscarded { to, wanted, logs } => {
+                let message = attempt(|| lend_discarded(&logs, wanted));
+                ShardInput::Repair(RepairStep::Lent { partition, to, wanted, message })
+            }
+            Work::Verify(step) => {
+                let verified = attempt(|| Ok::<_, ()>(step.run(&reader))).unwrap_or_default();
+                ShardInput::Verified(partition, Box::new(verified))
+            }
+            Work::ReadClean { to, range, clean_to, fallback, is_own, .. } => {
                 // A failed read does not prove that the records are missing, so the response covers no offsets.
                 let empty = || peer::CleanRange {
                     first: range.0.0,
@@ -102,7 +127,11 @@ impl LogRead {
                     response: true,
                     ..Default::default()
                 };
-                let range = attempt(|| read_range(&reader, range, clean_to).ok_or(())).unwrap_or_else(empty);
+                let read = || read_range(&reader, range, clean_to, fallback.as_deref()).ok_or(());
+                let range = attempt(read).unwrap_or_else(empty);
+                if is_own {
+                    return ShardInput::Clean(partition, CleanStep::Searched { own: to, range });
+                }
                 ShardInput::Machine(Input::Log(partition, LogEvent::CleanRead { to, range }))
             }
             Work::StoreClean { number, store } => {

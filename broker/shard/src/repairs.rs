@@ -11,8 +11,10 @@ mod failures;
 mod fetching;
 mod final_repair;
 mod history;
+mod last_resort;
 mod later_start;
 mod lending;
+mod peer_check;
 mod quarantine;
 mod reporting;
 mod verdict;
@@ -23,15 +25,18 @@ use std::io;
 
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Built, Job, JobDone, Progress, Rebuild, Stretch};
+use caudal_broker_log::{Built, Job, JobDone, Progress, Provenance, Rebuild, Stretch};
 use caudal_broker_node::{LogEvent, Now, producers_of};
 use caudal_proto::peer;
 
 use self::fetching::Fetch;
 use self::history::History;
+pub(super) use self::last_resort::lend_discarded;
 pub(super) use self::lending::Lending;
+pub(super) use self::peer_check::PeerCheck;
 pub(super) use self::reporting::offsets;
 use self::verdict::Verdict;
+pub(super) use self::verification::ByteCounter;
 use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
 use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_RETRY_TICKS};
@@ -145,7 +150,7 @@ impl Repairs {
     }
 
     /// Identifies a request to other replicas. A response to an earlier process must not match.
-    fn next_request(&mut self, now: Now) -> u64 {
+    pub(super) fn next_request(&mut self, now: Now) -> u64 {
         (now.wall_ms.cast_unsigned() << 20 ^ self.next_number()).max(1)
     }
 
@@ -218,7 +223,9 @@ impl Shard {
             Some(wanted) => self.lend(now, partition, &message, wanted),
             None if self.repairs.is_reopening(&partition) => {}
             None => {
-                if !self.note_peer_state(partition, &message) {
+                if !self.note_peer_state(partition, &message)
+                    && !self.discards.note_peer_state(partition, &message)
+                {
                     self.fetched(now, partition, message);
                 }
             }
@@ -306,7 +313,9 @@ impl Shard {
                 self.start_attempt(partition, Repair { attempt: repair.attempt + 1, source: None, ..repair });
             }
             Ok(Progress::Differs(rebuild)) => {
-                if repair.history.reject_unproven(rebuild.first_unconfirmed()) {
+                if repair.history.reject_unproven(rebuild.first_unconfirmed())
+                    || repair.history.reject_discarded()
+                {
                     return self.start_attempt(partition, Repair { attempt: 0, source: None, ..repair });
                 }
                 tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
@@ -359,6 +368,11 @@ impl Shard {
         }
         let job =
             Job::Install { partition, generation: open.meta.generation, sequence: repair.stretch.sequence() };
+        // Before the new start is recorded, because a start after a crash deletes the segments below it.
+        if let Some(start) = repair.start.as_ref().filter(|start| start.next_offset > start.log_start) {
+            let what = open.log.entries_before(&repair.stretch);
+            self.discard(partition, what, Provenance::Committed(Index(start.index)));
+        }
         self.job(Owner::Install(partition, repair.number), job);
         self.repairs.running.insert(partition, (repair, Waits::Place(built)));
     }

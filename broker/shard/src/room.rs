@@ -37,6 +37,16 @@ impl Shard {
         }
     }
 
+    /// Whether the disk rejects writes, or lacks the space to create or repair this partition's log.
+    pub(super) fn is_disk_full(&mut self, partition: PartitionId) -> bool {
+        self.node.is_disk_full()
+            || !self.full.is_empty()
+            || self.logs.creating_mut(&partition).is_some_and(|creating| creating.told)
+            || self.logs.restarting_mut(&partition).is_some_and(|restarting| restarting.has_lacked_room())
+            || self.repairs.lacks_room(partition)
+            || self.cleaning(partition).is_some_and(|cleaning| cleaning.lacks_room)
+    }
+
     /// Writes entries that waited in memory for disk space.
     pub(super) fn write_again(&mut self, now: Now) -> Result<(), Fatal> {
         for partition in std::mem::take(&mut self.unwritten) {

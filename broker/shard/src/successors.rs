@@ -15,7 +15,7 @@ use caudal_broker_node::{LogEvent, Now};
 use caudal_broker_state::SuccessorReplica;
 use caudal_broker_tiered::Adopted;
 
-use super::opening::{ReplicaToOpen, log_config_of};
+use super::opening::{ReplicaToOpen, Successor, log_config_of};
 use super::records::{Found, LogState};
 use super::{Shard, adoption, recovered_groups};
 
@@ -96,8 +96,17 @@ impl Shard {
         let config = log_config_of(partition, &self.logs.topic(&partition).config);
         let waiting = self.logs.taking_over_mut(&partition).filter(|it| it.recorded.is_none());
         let Some(taking_over) = waiting else { return Ok(()) };
-        let recovered = Log::open(Arc::clone(&self.fs), &self.root, partition, &taking_over.meta, config)
-            .map_err(|error| error.to_string())?;
+        let recovered =
+            match Log::open(Arc::clone(&self.fs), &self.root, partition, &taking_over.meta, config) {
+                Ok(recovered) => recovered,
+                Err(error) => {
+                    // The next recovery must know that the files could not be read.
+                    let why = error.to_string();
+                    let state = LogState::found(taking_over.meta.clone(), Err(error));
+                    self.logs.set(partition, state);
+                    return Err(why);
+                }
+            };
         recovered.end_here(&*self.fs).map_err(|error| error.to_string())?;
         let mut inherited = inherited(&taking_over.successor, &taking_over.meta, &recovered);
         if let Some(adopted) = adoption::merge(taking_over.adopted, &mut inherited, &recovered)
@@ -138,7 +147,7 @@ impl Shard {
         tracing::warn!(%partition, %topic, "the surviving log is replaced by the records in the remote store");
         let survivor = ReplicaId(meta.replica_id);
         self.logs.set(partition, LogState::found(meta, Ok(log)));
-        self.delete(partition, survivor);
+        self.delete(partition, survivor, Successor::Here);
         let replica = ReplicaToOpen::adopter(SuccessorReplica { term, ..successor }, Some(adopted));
         self.open(now, partition, replica);
     }

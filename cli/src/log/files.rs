@@ -83,11 +83,11 @@ pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
     Ok(FoundLogs { parts, meta, journal })
 }
 
-/// The data folder that contains a path.
+/// The data folder that contains a path. Its meta log and its journal say nothing about the discarded logs.
 fn data_folder(path: &Path) -> Option<PathBuf> {
     let absolute = path.canonicalize().ok()?;
     let root = absolute.ancestors().take(DEPTH + 2).find(|folder| paths::identity_path(folder).is_file());
-    root.map(Path::to_owned)
+    root.filter(|root| !absolute.starts_with(paths::discarded_root(root))).map(Path::to_owned)
 }
 
 fn has_successor(segment: &Path) -> bool {
@@ -130,6 +130,8 @@ fn search(
         parts.push(Found::Log(LogFiles { segments, has_newest: true }));
     }
     if depth > 0 {
+        // They are often damaged, and are read only if the path names them.
+        folders.retain(|folder| *folder != paths::discarded_root(dir));
         folders.sort();
         for folder in folders {
             search(&folder, depth - 1, required, parts)?;

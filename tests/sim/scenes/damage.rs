@@ -1,5 +1,6 @@
 //! Disks lose synced entries: some that the durable mark does not cover yet, uncommitted ones, or a whole segment.
 
+mod discarded;
 mod doubt;
 mod full_disks;
 mod histories;

@@ -97,7 +97,7 @@ impl RequestContext {
             LocalReplica {
                 topic: Arc::clone(&view.topic),
                 partition: view.id.partition,
-                bytes: view.reader().map_or(0, |reader| reader.bytes()),
+                bytes: view.reader().map_or(0, |reader| reader.bytes()) + self.views.discarded.of(view.id),
                 lag: (reported - view.high_watermark().0).max(0),
             }
         });

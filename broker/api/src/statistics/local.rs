@@ -87,8 +87,9 @@ fn shows_lag(context: &RequestContext, group: &str) -> bool {
 
 fn broker(context: &RequestContext, disk: Option<DiskReading>, end: i64) -> v1::BrokerStatistics {
     let shards = &context.areas.statistics.meters.shards;
-    let log_bytes =
+    let current_bytes: u64 =
         context.views.all().iter().filter_map(|view| view.reader()).map(|reader| reader.bytes()).sum();
+    let log_bytes = current_bytes + context.views.discarded.total();
     let samples = context.areas.statistics.samples.lock();
     let mut history = samples.broker_rates.series(RATES, end);
     history.extend(samples.latencies.series([Measure::CommitP50Ms, Measure::CommitP99Ms], end));

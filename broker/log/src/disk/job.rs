@@ -4,15 +4,17 @@ use caudal_broker_base::ids::Index;
 use caudal_broker_base::mark;
 
 use super::creation::{NewLog, create};
+use super::discard::{Discarding, remove_discarded};
 use super::preparation::{NextSegment, prepare};
 use super::removed::Removed;
 use super::reserve::Reserve;
 use super::*;
 use crate::limits::LOGS_MADE_AT_ONCE;
+use crate::meta::names;
 use crate::round::FIRST_GENERATION;
 use crate::segment::SegmentHeader;
 use crate::snapshot::{self, Snapshot};
-use crate::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
+use crate::{Discard, Job, JobDone, PartitionMeta, Provenance, aside, footer, is_no_space};
 
 /// Runs jobs in order. If the disk is full, the result says so; every other failure is fatal.
 pub(super) fn run_all(
@@ -108,7 +110,11 @@ fn run(
 ) -> Result<JobDone, Fatal> {
     let frees = matches!(
         job,
-        Job::Remove { .. } | Job::RemoveGeneration { .. } | Job::RemoveLog { .. } | Job::SetAside { .. }
+        Job::Remove { .. }
+            | Job::RemoveGeneration { .. }
+            | Job::RemoveLog { .. }
+            | Job::Discard { .. }
+            | Job::RemoveDiscarded { .. }
     );
     if !frees && !settled(fs, root, removed)? {
         return Ok(JobDone::NoSpace);
@@ -144,7 +150,13 @@ fn run(
             ("old files", partition, Ok(()))
         }
         Job::RemoveLog { partition } => ("deleted log", partition, remove_log(fs, root, removed, partition)),
-        Job::SetAside { partition } => ("unreadable log", partition, set_aside(fs, root, partition)),
+        Job::Discard { partition, what, provenance } => {
+            let discarding = Discarding { fs, root, partition, what: &what, provenance };
+            ("discarded entries", partition, discarding.run(reserve, removed))
+        }
+        Job::RemoveDiscarded { partition, directories } => {
+            ("discarded logs", partition, remove_discarded(fs, root, removed, partition, &directories))
+        }
     };
     match done.and_then(|()| if frees { reserve.take(fs) } else { Ok(()) }) {
         Ok(()) => Ok(JobDone::Done),
@@ -193,45 +205,31 @@ fn remove_log(fs: &dyn Fs, root: &Path, removed: &mut Removed, partition: Partit
     remove_if_empty(fs, &paths::topic_dir(root, partition.topic))
 }
 
-/// Removes the files of a partition that hold no entries, and sets the others aside.
-fn set_aside(fs: &dyn Fs, root: &Path, partition: PartitionId) -> io::Result<()> {
-    let home = paths::partition_home(root, partition);
-    for name in names(fs, &home)? {
-        match name.parse::<u64>() {
-            Ok(_) => aside::clear(fs, &home.join(name))?,
-            Err(_) if aside::is_aside(&name) => {}
-            Err(_) if paths::clean_number(&name).is_some() => {
-                aside::set_aside(fs, &home.join(name), "it contains records of a replica that was replaced")?;
-            }
-            Err(_) => present(fs.remove_file(&home.join(name)))?,
-        }
-    }
-    remove_if_empty(fs, &home)?;
-    remove_if_empty(fs, &paths::topic_dir(root, partition.topic))
-}
-
-/// The names in a folder; none if there is no folder.
-fn names(fs: &dyn Fs, folder: &Path) -> io::Result<Vec<String>> {
-    match fs.list(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed,
-    }
-}
-
-/// What [`Disk::sweep`] does for one partition.
+/// What [`Disk::sweep`] does for one partition. Whether a log has a successor is not known yet, so its records are kept.
 pub(super) fn sweep(
     fs: &dyn Fs,
     root: &Path,
-    removed: &mut Removed,
+    (reserve, removed): (&mut Reserve, &mut Removed),
     partition: PartitionId,
     meta: &PartitionMeta,
 ) -> io::Result<()> {
     let home = paths::partition_home(root, partition);
+    let has_records = !partition.topic.holds_state();
+    let discarding = |what| Discarding { fs, root, partition, what, provenance: Provenance::UNKNOWN };
     if meta.removed {
-        return if fs.exists(&home)? { remove_log(fs, root, removed, partition) } else { Ok(()) };
+        return match (fs.exists(&home)?, has_records) {
+            (false, _) => Ok(()),
+            (true, true) => discarding(&Discard::Log).run(reserve, removed),
+            (true, false) => remove_log(fs, root, removed, partition),
+        };
     }
+
     for name in names(fs, &home)? {
         match name.parse::<u64>() {
+            Ok(generation) if generation < meta.generation && has_records => {
+                let what = Discard::Generation(generation);
+                Discarding { what: &what, ..discarding(&Discard::Log) }.run(reserve, removed)?;
+            }
             Ok(generation) if generation < meta.generation => {
                 removed.take_dir(fs, &home.join(name))?;
             }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::removed::Removed;
 use super::reserve::Reserve;
 use super::{Removals, job, present};
-use crate::{Fatal, Fs, Job, JobDone, PartitionMeta, paths};
+use crate::{Fatal, Fs, Job, JobDone, PartitionMeta, discarded, paths};
 
 /// The jobs of one data directory. Clones share their state, and run one list of jobs at a time.
 #[derive(Clone)]
@@ -79,8 +79,10 @@ impl JobRunner {
         partitions: impl Iterator<Item = (&'a PartitionId, &'a PartitionMeta)>,
     ) -> Result<(), Fatal> {
         let state = &mut *self.state.lock();
+        discarded::sync_names(&*self.fs, &self.root)
+            .map_err(|e| Fatal::file("sync", &paths::discarded_root(&self.root), e))?;
         for (partition, meta) in partitions {
-            job::sweep(&*self.fs, &self.root, &mut state.removed, *partition, meta)
+            job::sweep(&*self.fs, &self.root, (&mut state.reserve, &mut state.removed), *partition, meta)
                 .map_err(|e| Fatal::file("sweep", &paths::partition_home(&self.root, *partition), e))?;
         }
         // A process that died may not have synced what it removed. After a power cut, a truncated segment could come back

@@ -14,6 +14,8 @@ pub(super) struct Removed {
     next: Option<u64>,
     /// Files were renamed into the folder, and that is not synced: after a power cut they could be back under their old names.
     unsynced: bool,
+    /// The same for other directories between which files were renamed.
+    also_unsynced: Vec<PathBuf>,
     /// Something was removed since the last [`Removed::has_new`].
     new: bool,
 }
@@ -21,7 +23,13 @@ pub(super) struct Removed {
 impl Removed {
     /// The folder of removed files below a data folder.
     pub(super) fn new(root: &Path) -> Removed {
-        Removed { folder: paths::removed_dir(root), next: None, unsynced: false, new: false }
+        Removed {
+            folder: paths::removed_dir(root),
+            next: None,
+            unsynced: false,
+            also_unsynced: Vec::new(),
+            new: false,
+        }
     }
 
     /// Removes a file. It may already be gone.
@@ -41,7 +49,16 @@ impl Removed {
             fs.sync_dir(&self.folder)?;
         }
         self.unsynced = false;
+        while let Some(directory) = self.also_unsynced.last() {
+            present(fs.sync_dir(directory))?;
+            self.also_unsynced.pop();
+        }
         Ok(())
+    }
+
+    /// Makes [`Removed::sync`] cover a directory that a file has left or entered in another way.
+    pub(super) fn sync_later(&mut self, directory: &Path) {
+        self.also_unsynced.push(directory.to_owned());
     }
 
     /// Whether something was removed since the last call.

@@ -14,7 +14,7 @@ use crate::pages::{From, Pages};
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::{
     FRAME_HEADER_BYTES, FrameHeader, Fs, LogStart, MARK_UNKNOWN, OpenMode, PartitionMeta, Tip, Voters,
-    footer, paths, snapshot,
+    discarded, footer, paths, snapshot,
 };
 
 /// A record for each log in a data folder that holds entries. The control partition will say which replica each log belongs to.
@@ -44,6 +44,7 @@ pub(super) fn records(
 fn sync_deletions(fs: &dyn Fs, root: &Path) -> io::Result<()> {
     let topics = paths::topics_dir(root);
     present(fs.sync_dir(&paths::removed_dir(root)))?;
+    discarded::sync_names(fs, root)?;
     for name in names(fs, &topics)? {
         let Ok(topic) = name.parse().map(TopicId) else { continue };
         fs.sync_dir(&paths::topic_dir(root, topic))?;
@@ -89,13 +90,13 @@ fn record(
         // A process that died may have left a name that is not durable, and the new record will refer to it.
         fs.sync_dir(&folder)?;
     }
-    let mut generations: Vec<u64> = home.iter().filter_map(|name| name.parse().ok()).collect();
-    generations.sort_unstable_by(|one, other| other.cmp(one));
     let mut snapshots: Vec<Index> = home.iter().filter_map(|name| paths::snapshot_index(name)).collect();
     snapshots.sort_unstable();
     let whole = |index: &Index| snapshot::read(fs, root, partition, *index).ok();
     let newest = snapshots.iter().rev().find_map(whole).map(|it| (it.index, it.term));
-    let Some(mut start) = start(fs, root, partition, &generations, newest)? else { return Ok(None) };
+    let Some(mut start) = start(fs, &folder, partition, &generations(&home), newest)? else {
+        return Ok(None);
+    };
     if let Some(first) = first_clean_offset(fs, &folder, &home)? {
         mark!("meta log: a lost log start is taken from clean files");
         start.log_start = start.log_start.min(first);
@@ -127,17 +128,39 @@ fn record(
     Ok(Some(record))
 }
 
+/// A record with which the segments in `home` can be read. It claims nothing about their end.
+pub(crate) fn record_of_segments(
+    fs: &dyn Fs,
+    home: &Path,
+    partition: PartitionId,
+) -> io::Result<Option<PartitionMeta>> {
+    let Some(start) = start(fs, home, partition, &generations(&names(fs, home)?), None)? else {
+        return Ok(None);
+    };
+    let mut record =
+        PartitionMeta { commit: MARK_UNKNOWN, durable_index: MARK_UNKNOWN, ..PartitionMeta::default() };
+    record.set_start(&start);
+    Ok(Some(record))
+}
+
+/// The generations among the names in a partition's home, the newest first.
+fn generations(names: &[String]) -> Vec<u64> {
+    let mut generations: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
+    generations.sort_unstable_by(|one, other| other.cmp(one));
+    generations
+}
+
 /// Where a log begins, according to its newest generation that can tell; `None` if it never had an entry. If all segments were
 /// removed, a file still says where the log begins, or a snapshot does.
 fn start(
     fs: &dyn Fs,
-    root: &Path,
+    home: &Path,
     partition: PartitionId,
     generations: &[u64],
     snapshot: Option<(Index, Term)>,
 ) -> io::Result<Option<LogStart>> {
     for &generation in generations {
-        let dir = paths::partition_dir(root, partition, generation);
+        let dir = paths::generation_dir(home, generation);
         for sequence in names(fs, &dir)?.iter().filter_map(|name| paths::segment_sequence(name)) {
             let header = SegmentHeader { partition, generation, sequence };
             if let Some(before) = before_first(fs, &dir, &header)? {
@@ -146,7 +169,7 @@ fn start(
         }
     }
     let removed = generations.iter().find_map(|&generation| {
-        let dir = paths::partition_dir(root, partition, generation);
+        let dir = paths::generation_dir(home, generation);
         let known = footer::read(fs, &dir, &SegmentHeader { partition, generation, sequence: 0 })?;
         Some(behind(&known.tip, generation))
     });
@@ -196,7 +219,7 @@ fn before_first(fs: &dyn Fs, dir: &Path, header: &SegmentHeader) -> io::Result<O
 }
 
 /// The names in a folder; none if there is no folder, or if it is a file.
-fn names(fs: &dyn Fs, folder: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn names(fs: &dyn Fs, folder: &Path) -> io::Result<Vec<String>> {
     match fs.list(folder) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             Ok(Vec::new())

@@ -8,7 +8,8 @@ use caudal_broker_base::ids::Index;
 
 use super::{Built, Stretch};
 use crate::limits::SECTOR_BYTES;
-use crate::{Log, LogStart, Reader, Tip, footer, paths};
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::{Discard, Log, LogStart, Reader, Tip, footer, paths};
 
 impl Log {
     /// Quarantines a log that has just been opened, if it is damaged.
@@ -94,6 +95,15 @@ impl Log {
             }
         }
         files
+    }
+
+    /// The entries that leave the log when a stretch becomes its first segment.
+    pub fn entries_before(&self, stretch: &Stretch) -> Discard {
+        let mut copied = Vec::new();
+        if stretch.file_base.index < stretch.base.index {
+            copied.push((stretch.sequence(), SEGMENT_HEADER_BYTES..stretch.end.unwrap_or(u64::MAX)));
+        }
+        Discard::Segments { generation: self.start.generation, moved: self.files_before(stretch), copied }
     }
 
     /// The files of the sealed segments that have only entries before another replica's start, and only records that were trimmed.

@@ -17,9 +17,9 @@ use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::rewind::rewind;
 use crate::scan::{ScanError, scan};
-use crate::segment::{Active, Sealed, SegmentHeader};
+use crate::segment::{Active, SEGMENT_HEADER_BYTES, Sealed, SegmentHeader};
 use crate::shared::Segments;
-use crate::{Fatal, File, OpenMode, Tip, footer, paths};
+use crate::{Discard, Fatal, File, OpenMode, Tip, footer, paths};
 
 /// A truncation that waits for a round.
 pub(crate) struct Cut {
@@ -29,6 +29,17 @@ pub(crate) struct Cut {
     /// Files to remove first: the segments after the cut, beginning with the newest, and the index file of the segment that is
     /// cut.
     pub(super) files: Vec<Vec<PathBuf>>,
+    /// The removed entries, if they are copied to the discarded logs before that.
+    pub(super) kept: Option<Discard>,
+}
+
+/// How [`Log::truncate`] removes entries.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Truncation {
+    /// Whether it fails if the remaining part of the segment is damaged.
+    pub must_be_intact: bool,
+    /// Whether the removed records may have been acknowledged, and are therefore kept among the discarded logs.
+    pub keeps_records: bool,
 }
 
 enum Target {
@@ -53,7 +64,8 @@ impl Log {
     ///
     /// # Errors
     /// The file system fails, or the index is before the log's first.
-    pub fn truncate(&mut self, from: Index, must_be_intact: bool) -> Result<bool, Fatal> {
+    pub fn truncate(&mut self, from: Index, how: Truncation) -> Result<bool, Fatal> {
+        let Truncation { must_be_intact, keeps_records } = how;
         if from < self.start.first_index {
             return Err(
                 self.broken(&format!("entry {from} lies before the log's first, {}", self.start.first_index))
@@ -74,7 +86,7 @@ impl Log {
             planned.limit_sync(from.prev());
         }
         self.indexing.cancel();
-        let cut = self.cut_at(from)?;
+        let mut cut = self.cut_at(from)?;
         let remaining = match &cut.target {
             Target::Active(contents) => contents,
             Target::Sealed(reopened) => &reopened.contents,
@@ -84,12 +96,36 @@ impl Log {
             return Ok(false);
         }
         self.appended = remaining.tip;
+        let removes_records = remaining.tip.next_offset < self.active.contents.tip.next_offset;
+        if removes_records && (keeps_records || self.is_keeping_records()) {
+            cut.kept = Some(self.frames_after(from, remaining.end));
+        }
         let waits = self.mark.recorded >= from || !cut.files.is_empty() || self.is_journaled();
+        let waits = waits || cut.kept.is_some();
         self.cut = Some(cut);
         if !waits {
             self.carry_out_cut()?;
         }
         Ok(true)
+    }
+
+    /// Whether a truncation has yet to copy its records to the discarded logs.
+    pub fn is_keeping_records(&self) -> bool {
+        self.cut.as_ref().is_some_and(|cut| cut.kept.is_some())
+    }
+
+    /// The frames from the entry `from` on, which is at `position` in its segment.
+    fn frames_after(&self, from: Index, mut position: u64) -> Discard {
+        let segments = self.shared.segments();
+        let sealed = segments.sealed.iter().filter(|sealed| sealed.tip.index >= from);
+        let ends = sealed.map(|sealed| (sealed.header.sequence, sealed.end));
+
+        let mut copied = Vec::new();
+        for (sequence, end) in ends.chain([(self.active.sequence, self.active.contents.end)]) {
+            copied.push((sequence, position..end));
+            position = SEGMENT_HEADER_BYTES;
+        }
+        Discard::Segments { generation: self.start.generation, moved: Vec::new(), copied }
     }
 
     /// The end of the entry before `from`, if that is still waiting. Otherwise the value does not matter, because the caller
@@ -121,7 +157,7 @@ impl Log {
             let contents = self.active.contents_before(from).map_err(broken)?;
             let index = paths::index_path(&self.dir, self.active.sequence);
             let files = if self.active.may_have_indexed(from) { vec![vec![index]] } else { Vec::new() };
-            return Ok(Cut { from, target: Target::Active(Box::new(contents)), files });
+            return Ok(Cut { from, target: Target::Active(Box::new(contents)), files, kept: None });
         };
         let sequence = sealed.header.sequence;
         let last = match &self.next {
@@ -134,7 +170,7 @@ impl Log {
             .chain([vec![paths::index_path(&self.dir, sequence)]])
             .collect();
         let reopened = self.reopen(&segments, sealed.clone(), from).map_err(broken)?;
-        Ok(Cut { from, target: Target::Sealed(Box::new(reopened)), files })
+        Ok(Cut { from, target: Target::Sealed(Box::new(reopened)), files, kept: None })
     }
 
     fn reopen(&self, segments: &Segments, sealed: Arc<Sealed>, from: Index) -> Result<Reopened, ScanError> {

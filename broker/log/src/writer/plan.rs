@@ -9,7 +9,7 @@ use super::journaling::Journaled;
 use super::roll::Next;
 use crate::limits::{DURABLE_MARK_LAG_MS, PREPARE_RETRY_MS, SEGMENT_EMPTY_BYTES, SEGMENT_FIRST_BYTES};
 use crate::segment::SEGMENT_HEADER_BYTES;
-use crate::{EarlierProducers, Fatal, Job, JobDone, MetaChange, MetaField, Round, footer};
+use crate::{EarlierProducers, Fatal, Job, JobDone, MetaChange, MetaField, Provenance, Round, footer};
 
 /// The durable mark, as it is in the meta log or will be after the round in flight.
 pub(crate) struct Mark {
@@ -263,8 +263,17 @@ impl Log {
             round.meta.push(self.change(MetaField::LowerDurable { index, term }));
             self.mark.recorded = index;
         }
-        planned.removes_files = !cut.files.is_empty();
-        for files in cut.files.clone() {
+        planned.removes_files = !cut.files.is_empty() || cut.kept.is_some();
+        let later_files = cut.files.clone();
+        if let Some(what) = cut.kept.clone() {
+            round.jobs.push(Job::Discard {
+                partition: self.partition,
+                what,
+                provenance: Provenance::UNKNOWN,
+            });
+            self.await_job(PlannedJob::Remove, now_ms);
+        }
+        for files in later_files {
             round.jobs.push(Job::Remove { partition: self.partition, files, lasting: true });
             self.await_job(PlannedJob::Remove, now_ms);
         }

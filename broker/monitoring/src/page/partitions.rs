@@ -77,7 +77,9 @@ pub(super) fn write(
         let bytes = reader.map_or(0, |reader| reader.bytes());
         rows.push(Row { number: view.id.partition.to_string(), view, bytes });
     }
-    writer.one(&f::LOG_SIZE, rows.iter().map(|row| row.bytes).sum::<u64>() as f64)?;
+    let discarded_bytes = broker.views.discarded.total();
+    writer.one(&f::LOG_SIZE, (rows.iter().map(|row| row.bytes).sum::<u64>() + discarded_bytes) as f64)?;
+    writer.one(&f::DISCARDED_SIZE, discarded_bytes as f64)?;
     writer.one(&f::DAMAGED_RANGES, f64::from(ranges))?;
     writer.one(&f::DAMAGED_OFFSETS, offsets as f64)?;
     writer.one(&f::LOST_OFFSETS, lost_offsets as f64)?;

@@ -156,7 +156,13 @@ impl History {
         let unresolved = view.unresolved(&observed.unresolved);
         let mut others = view.running;
         others.retain(|_, standing| standing.cause() != DemotionCause::Unspecified);
-        let verdict = Verdict { is_withdrawn, successors, is_stale, waives_confirmation };
+        let verdict = Verdict {
+            is_withdrawn,
+            successors,
+            is_stale,
+            waives_confirmation,
+            is_disk_full: observed.is_disk_full,
+        };
         Assessment {
             verdict,
             own: self.own,

@@ -11,7 +11,7 @@ use caudal_proto::peer;
 use super::repairs::candidates_after_damage;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{Change, Follower, Replica};
-use crate::event::Effect;
+use crate::event::{Effect, Output};
 use crate::limits::{BALANCE_TICKS, CUT_OFF_TICKS, SECOND_TICKS, STATUS_TICKS, STUCK_SECONDS};
 use crate::placement::ReplicaPlacement;
 use crate::shard_state::ShardState;
@@ -32,9 +32,20 @@ pub(super) struct Leadership {
     stuck: u64,
     /// The last status that was sent to the other brokers.
     told: Option<peer::PartitionStatus>,
+    /// The epoch of the placement for which the log here has been verified.
+    verified_epoch: Option<u64>,
 }
 
 impl Leadership {
+    pub(super) fn note_verified(&mut self, epoch: u64) {
+        self.verified_epoch = Some(epoch);
+    }
+
+    /// The replicas that a move removes may have the last intact copy of a record. They keep it until the move ends.
+    pub(super) fn awaits_verification(&self, placement: &ReplicaPlacement) -> bool {
+        placement.shrinks && self.verified_epoch != Some(placement.epoch)
+    }
+
     /// Notes whether the replica leads. Returns whether it has lost a leadership.
     pub(super) fn note_term(&mut self, replica: &Replica) -> bool {
         let term = replica.is_leader().then(|| replica.term());
@@ -118,6 +129,9 @@ impl Partition {
         if id.topic.holds_state() || live.replica.has_ready() {
             shard.dirty.insert(*id);
         }
+        if live.leadership.awaits_verification(placement) && placement.voters.contains(&placement.here) {
+            shard.outputs.push_back(Output::Verify(*id));
+        }
         let told = live.status(*id, placement, &followers, shard.ticks);
         let is_due = repeats || live.leadership.told.as_ref() != Some(&told);
         if !(is_due && (shard.has_peers || told.level > 0)) {
@@ -125,6 +139,12 @@ impl Partition {
         }
         live.leadership.told = Some(told.clone());
         Some(told)
+    }
+
+    /// Whether the replica leads, and a move waits until its log has been verified.
+    pub(crate) fn awaits_verification(&self) -> bool {
+        let leader = self.live().filter(|live| live.replica.is_leader());
+        leader.is_some_and(|live| live.leadership.awaits_verification(&self.placement))
     }
 
     /// Makes the leader send its status again, since a broker may have missed it.

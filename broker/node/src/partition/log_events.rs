@@ -42,6 +42,10 @@ impl Partition {
             LogEvent::FinalRepair(state) => self.final_repair = state,
             LogEvent::LossAccepted(first) => self.abort_transactions_before_loss(now, first, disk, shard),
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
+            LogEvent::Verified => {
+                let epoch = self.placement.epoch;
+                self.with_live(|live| live.leadership.note_verified(epoch));
+            }
             LogEvent::Room(has_room) => {
                 self.with_live(|live| live.full_disks.note(live.replica.id(), has_room));
             }

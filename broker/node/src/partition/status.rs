@@ -242,7 +242,8 @@ impl OpenReplica {
             behind: behind.map(|follower| follower.replica.0).collect(),
             high_watermark: self.high_watermark.offset().0,
             settled: self.voter_changes.are_settled(&self.replica)
-                && self.voter_changes.all_have_epoch(&self.replica, placement.epoch),
+                && self.voter_changes.all_have_epoch(&self.replica, placement.epoch)
+                && !self.leadership.awaits_verification(placement),
             placement_epoch: placement.epoch,
             replicas: placement.nodes.keys().map(|replica| replica.0).collect(),
             wanted: placement.voters.iter().map(|replica| replica.0).collect(),

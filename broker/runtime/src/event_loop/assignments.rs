@@ -94,6 +94,7 @@ mod tests {
             epoch: 0,
             remote_epoch: Default::default(),
             term_floor: Default::default(),
+            shrinks: false,
         };
         let (placement, config) = (Arc::new(placement), Arc::default());
         ShardMessage::Assign {
@@ -132,7 +133,11 @@ mod tests {
         assert!((1..runs).all(|partition| is_kept(assign(partition))));
         assert!(!is_kept(assign(runs)) && !is_kept(ShardMessage::Registered(NodeId(1))));
         assert!(is_kept(assign(1)));
-        assert!(is_kept(ShardMessage::Delete { partition: id(runs), replica: ReplicaId(1) }));
+        assert!(is_kept(ShardMessage::Delete {
+            partition: id(runs),
+            replica: ReplicaId(1),
+            is_replaced: false
+        }));
         assert!(is_kept(assign(runs)), "its successor must not overtake the deletion");
         assert_eq!(take(&mut assignments, 0, false)[..3], [1, 1, 2]);
         assert!(take(&mut assignments, 0, false).ends_with(&[-runs, runs]));

@@ -72,7 +72,7 @@ fn largest(views: &Views) -> String {
     let mut sizes: BTreeMap<Arc<str>, u64> = BTreeMap::new();
     for view in views.all() {
         *sizes.entry(Arc::clone(&view.topic)).or_default() +=
-            view.reader().map_or(0, |reader| reader.bytes());
+            view.reader().map_or(0, |reader| reader.bytes()) + views.discarded.of(view.id);
     }
     let mut sizes: Vec<_> = sizes.into_iter().filter(|(_, bytes)| *bytes >> 20 > 0).collect();
     sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));

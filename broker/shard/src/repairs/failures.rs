@@ -5,33 +5,25 @@
 //! * where their logs begin, so that it can delete what they have trimmed;
 //! * if the failure persists, to verify their logs. Once a majority has, this replica is replaced, which needs no space.
 
-use std::collections::BTreeMap;
 use std::io;
 
-use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::mark;
 use caudal_broker_log::Stretch;
-use caudal_broker_node::{LogEvent, Now};
-use caudal_proto::peer::{self, Lack, Verification};
+use caudal_broker_node::Now;
+use caudal_proto::peer;
 
-use super::verdict::{Responses, is_intact_majority};
+use super::verdict::Responses;
+use super::{PeerCheck, Repairs};
 use crate::Shard;
 use crate::limits::{REPAIR_FAILURE_EXPIRY_TICKS, REPAIR_FAILURE_TICKS, REPAIR_RETRY_TICKS};
-
-/// Every log begins after this entry, so a request for it returns the log's start, in release 0.7.0 too.
-const BEFORE_EVERY_LOG: u64 = 1;
 
 /// The failures of one log's repairs.
 pub(super) struct Failure {
     error: io::Error,
     first_tick: u64,
     last_tick: u64,
-    /// Identifies the requests to the other replicas.
-    request: u64,
-    /// The latest response of each other replica.
-    responses: Responses,
-    /// How far each has verified its log since a majority has been intact.
-    verified: BTreeMap<ReplicaId, Verification>,
+    peers: PeerCheck,
 }
 
 impl Failure {
@@ -51,7 +43,21 @@ impl Failure {
     }
 
     pub(super) fn responses(&self) -> &Responses {
-        &self.responses
+        self.peers.responses()
+    }
+}
+
+impl Repairs {
+    /// Whether the last attempt to repair a log has failed on this disk.
+    pub(crate) fn has_failed(&self, partition: PartitionId) -> bool {
+        self.failures.contains_key(&partition)
+    }
+
+    /// Whether the reason was a lack of space.
+    pub(crate) fn lacks_room(&self, partition: PartitionId) -> bool {
+        self.failures
+            .get(&partition)
+            .is_some_and(|failure| failure.error.kind() == io::ErrorKind::StorageFull)
     }
 }
 
@@ -78,9 +84,7 @@ impl Shard {
                 error,
                 first_tick: self.ticks,
                 last_tick: self.ticks,
-                request,
-                responses: Responses::new(),
-                verified: BTreeMap::new(),
+                peers: PeerCheck::new(request),
             },
         };
         self.repairs.failures.insert(partition, failure);
@@ -94,31 +98,9 @@ impl Shard {
             return;
         };
         let peers = self.node.repair_peers(partition).up;
-        failure.responses.retain(|replica, _| peers.contains(replica));
-
-        // Reading whole logs is useless without an intact majority, and the result must be recent when there is one again.
         let persists = failure.last_tick >= failure.first_tick + REPAIR_FAILURE_TICKS;
-        let verifies = persists && is_intact_majority(&open.meta, &failure.responses, |_| true);
-        if !verifies {
-            failure.verified.clear();
-        }
-        let has_verified = |replica| failure.verified.get(&replica).is_some_and(|it| it.is_complete);
-        let is_replaceable = is_intact_majority(&open.meta, &failure.responses, has_verified);
+        let (is_replaceable, requests) = failure.peers.advance(&open.meta, &peers, persists);
         let is_quarantined = open.log.is_quarantined();
-
-        let wanted = peer::Entries {
-            first: BEFORE_EVERY_LOG,
-            last: BEFORE_EVERY_LOG,
-            request: failure.request,
-            later_term: 0,
-        };
-        let mut requests = Vec::new();
-        for to in peers {
-            let progress = failure.verified.get(&to).copied().unwrap_or_default();
-            let verification = verifies.then(|| Box::new(progress));
-            let message = peer::Message { wanted: Some(wanted), verification, ..peer::Message::default() };
-            requests.push(LogEvent::RepairMessage { to, message: Box::new(message) });
-        }
         for request in requests {
             self.log_event(now, partition, request);
         }
@@ -148,17 +130,6 @@ impl Shard {
 
     /// Handles a response to a request of [`Shard::look_at_failure`]. Returns whether the message was one.
     pub(super) fn note_peer_state(&mut self, partition: PartitionId, message: &peer::Message) -> bool {
-        let Some(failure) = self.repairs.failures.get_mut(&partition) else { return false };
-        let Some(response) = message.repair.as_ref().filter(|it| it.request == failure.request) else {
-            return false;
-        };
-        let from = ReplicaId(message.from);
-        if !response.intact || response.lack() != Lack::Deleted {
-            failure.verified.remove(&from);
-        } else if let Some(progress) = &message.verification {
-            failure.verified.insert(from, **progress);
-        }
-        failure.responses.insert(from, peer::RepairResponse::clone(response));
-        true
+        self.repairs.failures.get_mut(&partition).is_some_and(|failure| failure.peers.note(message))
     }
 }

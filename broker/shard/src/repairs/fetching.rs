@@ -2,10 +2,11 @@
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Entry, Kind, Rebuild};
+use caudal_broker_log::{Entry, Kind, Log, Rebuild};
 use caudal_broker_node::{LogEvent, Now, RepairPeers};
 use caudal_proto::peer::{self, Lack};
 
+use super::last_resort::LastResort;
 use super::lending::entry_from_peer;
 use super::verdict::{Responses, Verdict, verdict};
 use super::{Repair, Waits};
@@ -20,12 +21,13 @@ pub(super) struct Fetch {
     /// `None` after the repair has failed: the responses then only show whether the others can do without this replica.
     rebuild: Option<Box<Rebuild>>,
     /// The missing entries, both ends included.
-    run: (Index, Index),
-    request: u64,
+    pub(super) run: (Index, Index),
+    pub(super) request: u64,
     /// The replicas that were asked in this pass; the last one may still respond.
-    asked: Vec<ReplicaId>,
+    pub(super) asked: Vec<ReplicaId>,
     /// Those of the replicas that cannot send the first entry.
-    responses: Responses,
+    pub(super) responses: Responses,
+    pub(super) last_resort: LastResort,
     began: u64,
     /// The tick at which the next replica is asked.
     pub(super) due: u64,
@@ -46,6 +48,19 @@ impl Fetch {
     pub(super) fn forget_responses(&mut self, is_outdated: impl Fn(ReplicaId) -> bool) {
         self.asked.retain(|replica| !(is_outdated(*replica) && self.responses.contains_key(replica)));
         self.responses.retain(|replica, _| !is_outdated(*replica));
+    }
+
+    pub(super) fn can_use_entries(&self) -> bool {
+        self.rebuild.is_some()
+    }
+
+    /// The next request, for entries up to `limit` at most.
+    pub(super) fn wanted(&self, log: &Log, limit: Index) -> peer::Entries {
+        // After its damaged entries, an earlier replica is preferred again: the later ones may have another history.
+        let (first, last) = self.run;
+        let last = self.lacked_to().clamp(first, last).min(limit);
+        let later_term = log.known_term_from(last).map_or(0, |term| term.0);
+        peer::Entries { first: first.0, last: last.0, request: self.request, later_term, discarded: false }
     }
 
     /// Whether a replica is down or has not responded.
@@ -83,6 +98,7 @@ impl Shard {
             request,
             asked: Vec::new(),
             responses: Responses::new(),
+            last_resort: LastResort::default(),
             began: self.ticks,
             due: self.ticks,
             is_paused: false,
@@ -101,27 +117,27 @@ impl Shard {
 
     /// Asks the next replica, or decides what follows if there is none.
     pub(super) fn ask_next(&mut self, now: Now, partition: PartitionId) {
+        let Some(open) = self.logs.get(&partition) else { return drop(self.take_fetch(partition)) };
         let Some((repair, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else { return };
         fetch.is_paused = false;
         let peers = self.node.repair_peers(partition);
-        let (first, mut last) = fetch.run;
+        let (first, last) = fetch.run;
         let source = repair.source.filter(|(replica, until)| first <= *until && peers.up.contains(replica));
         let in_turn = peers.up.iter().copied().cycle().skip(repair.attempt).take(peers.up.len());
         let mut candidates = source.map(|(replica, _)| replica).into_iter().chain(in_turn);
         let next = candidates
             .find(|replica| !fetch.asked.contains(replica) && !fetch.responses.contains_key(replica));
-        let Some(to) = next else { return self.end_pass(now, partition, &peers) };
+        let Some(to) = next else {
+            if !self.search_discarded(now, partition) {
+                self.end_pass(now, partition, &peers);
+            }
+            return;
+        };
         fetch.asked.push(to);
         fetch.due = self.ticks + REPAIR_ANSWER_TICKS;
 
-        // After its damaged entries, an earlier replica is preferred again: the later ones may have another history.
-        last = fetch.lacked_to().clamp(first, last);
-        if let Some((_, until)) = source.filter(|(replica, _)| *replica == to) {
-            last = last.min(until);
-        }
-        let later_term = self.logs.get(&partition).and_then(|open| open.log.known_term_from(last));
-        let later_term = later_term.map_or(0, |term| term.0);
-        let wanted = Some(peer::Entries { first: first.0, last: last.0, request: fetch.request, later_term });
+        let limit = source.filter(|(replica, _)| *replica == to).map_or(last, |(_, until)| until);
+        let wanted = Some(fetch.wanted(&open.log, limit));
         let message = Box::new(peer::Message { wanted, ..peer::Message::default() });
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });
     }
@@ -171,12 +187,17 @@ impl Shard {
                 _ => fetch.lacked_to(),
             };
             repair.source = Some((from, until));
+            if response.discarded {
+                repair.history.note_discarded();
+            }
             *waits = Waits::Work;
             let work = Work::GoOn { number: repair.number, rebuild, prev: message.prev, entries };
             return self.work_on(partition, work);
         }
-        // Such a replica counts as silent, except that the next one is asked at once.
-        if !is_unknown {
+        if response.discarded {
+            fetch.note_discarded_lack(from, &response);
+        } else if !is_unknown {
+            // Otherwise the replica counts as silent, except that the next one is asked at once.
             fetch.responses.insert(from, response);
         }
         if fetch.asked.last() == Some(&from) {

@@ -17,9 +17,37 @@ pub(super) struct History {
     proven_to: Index,
     /// The ranges, including both ends, in which an earlier attempt received entries that nothing proved.
     unproven: Vec<(Index, Index)>,
+    discarded: DiscardedEntries,
+}
+
+/// Whether a repair has used entries from discarded logs.
+#[derive(Default, PartialEq, Eq)]
+enum DiscardedEntries {
+    #[default]
+    Unused,
+    Used,
+    Rejected,
 }
 
 impl History {
+    pub(super) fn note_discarded(&mut self) {
+        self.discarded = DiscardedEntries::Used;
+    }
+
+    pub(super) fn accepts_discarded(&self) -> bool {
+        self.discarded != DiscardedEntries::Rejected
+    }
+
+    /// Called if the chain value rejects entries in spite of their proofs, as it does the originals of loss entries. Returns whether
+    /// discarded logs may be the cause. The repair must then start again, and will not use them.
+    pub(super) fn reject_discarded(&mut self) -> bool {
+        let were_used = self.discarded == DiscardedEntries::Used;
+        if were_used {
+            self.discarded = DiscardedEntries::Rejected;
+        }
+        were_used
+    }
+
     /// Removes the entries that must not be used. If none is left, returns the end of the range that this sender cannot fill.
     /// `shared_to` is the sender's claim in its response.
     pub(super) fn filter(&mut self, log: &Log, entries: &mut Vec<Entry>, shared_to: Index) -> Option<Index> {

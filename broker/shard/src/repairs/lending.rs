@@ -9,6 +9,7 @@ use caudal_proto::batch::Header;
 use caudal_proto::peer::{self, Lack};
 
 use super::verification::verify_next;
+use crate::discards::Available;
 use crate::limits::PEER_MESSAGE_BYTES_MAX;
 use crate::reading::Work;
 use crate::{OpenLog, Shard};
@@ -48,6 +49,16 @@ impl Shard {
         if self.repairs.lending.contains(&(partition, to)) {
             return;
         }
+        if wanted.discarded {
+            // If they are gone, the requester learns that when it asks about the current log again.
+            let (Available::Logs(logs), Some(_)) =
+                (self.discards.available(partition), self.logs.get(&partition))
+            else {
+                return self.respond_unknown(now, partition, to, wanted);
+            };
+            self.repairs.lending.insert((partition, to));
+            return self.work_on(partition, Work::LendDiscarded { to, wanted, logs });
+        }
         let Some(mut lending) = self.prepare_lending(partition, wanted) else {
             return self.respond_unknown(now, partition, to, wanted);
         };
@@ -86,6 +97,7 @@ impl Shard {
             voters: open.meta.voters.as_ref().map(voters_to_peer),
             voters_index: open.meta.applied,
             shared_to: shared_to.0,
+            has_discarded: !matches!(self.discards.available(partition), Available::None),
             ..peer::RepairResponse::default()
         };
         Some(Lending { first, response, content, verification: None })
@@ -98,6 +110,9 @@ impl Shard {
         (to, wanted): (ReplicaId, peer::Entries),
         message: Option<Box<peer::Message>>,
     ) {
+        if self.logs.get(&partition).is_some_and(|open| open.meta.replica_id == to.0) {
+            return self.own_discarded_searched(now, partition, (to, wanted), message);
+        }
         self.repairs.lending.remove(&(partition, to));
         let Some(message) = message else { return self.respond_unknown(now, partition, to, wanted) };
 
@@ -105,7 +120,7 @@ impl Shard {
         let is_damaged = message.repair.as_ref().is_some_and(|response| response.lack() == Lack::Damaged);
         let open = self.logs.get(&partition);
         let is_retained = open.is_some_and(|open| open.log.start().first_index.0 <= wanted.first);
-        if is_damaged && !is_retained {
+        if is_damaged && !is_retained && !wanted.discarded {
             return self.respond_unknown(now, partition, to, wanted);
         }
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });
@@ -190,7 +205,7 @@ fn stored_start(open: &OpenLog) -> peer::Snapshot {
     }
 }
 
-fn entry_to_peer(entry: &Entry) -> peer::LentEntry {
+pub(super) fn entry_to_peer(entry: &Entry) -> peer::LentEntry {
     peer::LentEntry {
         index: entry.index.0,
         term: entry.term.0,

@@ -49,7 +49,7 @@ impl Shard {
             return self.describe_past_damage(partition, open);
         }
         if is_settled_alone(partition, open) {
-            return describe_loss(partition, open);
+            return describe_loss(partition, open, &self.discarded_advice(partition));
         }
         let reader = log.reader();
         let (damaged, mut unavailable) = reader.damaged_and_lost();
@@ -133,7 +133,7 @@ impl Shard {
                 self.advice(partition)
             ));
         }
-        describe_loss(partition, open)
+        describe_loss(partition, open, &self.discarded_advice(partition))
     }
 
     /// No responding replica has the damaged entries of a stretch, but another one may.
@@ -193,7 +193,7 @@ fn is_settled_alone(partition: PartitionId, open: &OpenLog) -> bool {
 }
 
 /// The lost records that an operator has yet to accept.
-fn describe_loss(partition: PartitionId, open: &OpenLog) -> Option<String> {
+fn describe_loss(partition: PartitionId, open: &OpenLog, advice: &str) -> Option<String> {
     if !open.log.may_have_losses() || open.is_compacted() {
         return None;
     }
@@ -208,12 +208,12 @@ fn describe_loss(partition: PartitionId, open: &OpenLog) -> Option<String> {
     Some(if open.log.is_damaged() {
         format!(
             "{lost} are damaged, and there is no other replica: {effect}; restore the file (see the runbook \"Records are \
-             lost\"), or give the records up with {command}"
+             lost\"), or give the records up with {command}{advice}"
         )
     } else {
         format!(
-            "{lost} were damaged on every replica that had them, and are lost: {effect}; check the disks, and let them \
-             continue with {command}"
+            "{lost} were damaged and are lost, because no replica has a copy that can be verified: {effect}; check the disks, \
+             and let them continue with {command}{advice}"
         )
     })
 }

@@ -12,7 +12,13 @@ use crate::limits::VERIFICATION_STEP_BYTES;
 
 /// Never waits: the interval between the requests limits the rate.
 #[derive(Default)]
-struct ByteCounter(AtomicUsize);
+pub(crate) struct ByteCounter(AtomicUsize);
+
+impl ByteCounter {
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+}
 
 impl Pace for ByteCounter {
     fn before(&self, bytes: usize) -> io::Result<()> {
@@ -21,11 +27,15 @@ impl Pace for ByteCounter {
     }
 }
 
-/// Reads the next files from the disk. `None` if one is damaged, which the log then knows.
+/// Reads the next files from the disk. `None` if one is missing, or damaged, which the log then knows.
 pub(super) fn verify_next(reader: &Reader, mut progress: Verification) -> io::Result<Option<Verification>> {
+    if reader.lacks_records() {
+        return Ok(None);
+    }
+
     let counter = Arc::new(ByteCounter::default());
     let pace = Arc::clone(&counter) as Arc<dyn Pace>;
-    while !progress.is_complete && counter.0.load(Ordering::Relaxed) < VERIFICATION_STEP_BYTES {
+    while !progress.is_complete && counter.bytes() < VERIFICATION_STEP_BYTES {
         let mut damaged = 0;
         if let Some((next, found)) = reader.scrub_clean(Offset(progress.clean_offset), &pace)? {
             progress.clean_offset = next.0;

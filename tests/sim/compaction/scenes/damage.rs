@@ -167,6 +167,38 @@ fn a_damaged_segment_that_the_others_have_removed_is_fetched_as_clean_records() 
 }
 
 #[test]
+fn a_repair_that_adopts_a_later_start_keeps_the_records_before_it() {
+    // With a later entry, the log keeps its generation.
+    for has_later_entry in [false, true] {
+        let mut cluster = cluster(3, &[]);
+        let [leader, damaged, third] = cluster.roles();
+        cluster.held.insert(damaged);
+        cluster.put_large(4);
+        cluster.clean_twice();
+        cluster.held.extend([leader, third]);
+        if has_later_entry {
+            cluster.put("later");
+        }
+        cluster.pulses(30);
+
+        // Only the damaged segment still has the third record.
+        for at in [leader, third] {
+            let path = cluster.clean_files(at, partition()).remove(0);
+            cluster.world.hosts[at].fs.flip(&path, 5 * LARGE as u64 / 2, 1).expect("a clean file");
+        }
+        cluster.damage_first_batch(damaged);
+        cluster.reader(damaged).scrub(0, &(Arc::new(AtOnce) as Arc<dyn Pace>)).expect("a disk that works");
+        cluster.pulses(100);
+
+        cluster.held.clear();
+        cluster.until("every replica has the records", |cluster| {
+            (0..3).all(|at| cluster.offsets(at).is_ok_and(|offsets| offsets.starts_with(&[0, 1, 2, 3])))
+        });
+        cluster.finish();
+    }
+}
+
+#[test]
 fn a_replica_whose_records_differ_from_the_majority_fetches_them_again() {
     let mut cluster = cluster(3, &[]);
     let [_, odd, _] = cluster.roles();

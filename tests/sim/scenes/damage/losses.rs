@@ -143,7 +143,7 @@ fn a_follower_that_was_behind_receives_the_loss_entries_of_its_leader() {
 }
 
 /// Also returns the fourth host, which has no replica of the partition.
-fn scene_with_spare_broker() -> (Scene, usize) {
+pub(super) fn scene_with_spare_broker() -> (Scene, usize) {
     let mut world = World::new(7, 4);
     world.found();
     world.network.faulty = false;

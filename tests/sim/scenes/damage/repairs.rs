@@ -105,7 +105,7 @@ fn a_record_is_lost_only_after_every_replica_has_confirmed_exactly_that() {
         assert_eq!(readable, [true, false, true, true], "host {at}");
     }
     let health = scene.hosts.map(|at| scene.health(at)).concat();
-    assert!(health.contains("offsets 1 to 1 were damaged on every replica"), "{health}");
+    assert!(health.contains("offsets 1 to 1 were damaged and are lost"), "{health}");
     scene.write(1);
 }
 
