@@ -260,7 +260,9 @@ fn read(
             continue;
         }
         let active = fold.active(&survey.segments[survey.active], !survey.unfit.is_empty())?;
-        if !(fold.lost_end && survey.take_next(&**fs, &active.contents.tip, Index(meta.durable_index))?) {
+        if !(fold.lost_end
+            && survey.take_next(&**fs, from, &active.contents.tip, Index(meta.durable_index))?)
+        {
             break (fold, active);
         }
     };

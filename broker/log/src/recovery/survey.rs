@@ -107,14 +107,20 @@ impl Survey {
 
     /// Continues with the first later segment that has frames after a first header that became zeros. Otherwise the log would
     /// end at `tip`, below its durable mark. Returns whether there was one.
-    pub(super) fn take_next(&mut self, fs: &dyn Fs, tip: &Tip, durable: Index) -> Result<bool, OpenError> {
+    pub(super) fn take_next(
+        &mut self,
+        fs: &dyn Fs,
+        from: From,
+        tip: &Tip,
+        durable: Index,
+    ) -> Result<bool, OpenError> {
         // Nothing can follow the tip after a segment that was left out.
         let later = self.later.iter().filter(|_| self.unfit.is_empty());
         let mut newest = None;
         for candidate in self.next.iter().chain(later) {
             let found = candidate
                 .file(fs)
-                .and_then(|file| Pages::new(file, From::Disk))
+                .and_then(|file| Pages::new(file, from))
                 .and_then(|mut pages| resync(Resume::LastRun, &mut pages, tip, SEGMENT_HEADER_BYTES, durable))
                 .map_err(OpenError::io(&candidate.path))?;
             if found.is_some() {
