@@ -86,6 +86,11 @@ impl Log {
             planned.limit_sync(from.prev());
         }
         self.indexing.cancel();
+        if must_be_intact && let Some(first) = self.missing_segment_at(from) {
+            self.shared.damaged_entries().note(first);
+            return Ok(false);
+        }
+
         let mut cut = self.cut_at(from)?;
         let remaining = match &cut.target {
             Target::Active(contents) => contents,
@@ -107,6 +112,14 @@ impl Log {
             self.carry_out_cut()?;
         }
         Ok(true)
+    }
+
+    /// The first entry of the sealed segment that has this one, if its file is gone.
+    fn missing_segment_at(&self, index: Index) -> Option<Index> {
+        let segments = self.shared.segments();
+        let sealed = segments.sealed_at(index)?;
+        let exists = self.fs.exists(&paths::segment_path(&self.dir, sealed.header.sequence));
+        exists.is_ok_and(|exists| !exists).then(|| sealed.base.index.next())
     }
 
     /// Whether a truncation has yet to copy its records to the discarded logs.

@@ -163,6 +163,38 @@ fn a_truncation_after_a_damaged_entry_waits_for_the_repair() {
 }
 
 #[test]
+fn a_truncation_into_a_missing_segment_does_not_stop_the_broker() {
+    let mut scene = Scene::new();
+    let [deposed, second, third] = scene.hosts;
+    let (partition, replica) = (scene.partition, scene.replica(deposed).0);
+    let receipts = scene.fill_segments(0).concat();
+    [second, third].into_iter().for_each(|at| scene.kill(at));
+
+    let mut writer = Writer::new(99, 0, false, Acks::All);
+    for _ in 0..8 {
+        let batch = writer.make(vec![0], scene.world.now.wall_ms, 60_000).batch;
+        let ticket = scene.world.ticket(deposed, Waiting::Scene);
+        let call = Call::Produce { partition, batch, acks: Acks::All };
+        scene.world.input(deposed, partition, ShardInput::Machine(Input::Call(ticket, call)));
+    }
+    scene.world.pulses(40);
+    assert_eq!(scene.world.reader_at(deposed, partition).expect("a log").newest_segment(), 2);
+    assert!(scene.world.write_back(deposed));
+    scene.delete_segment(deposed, 1);
+
+    // It must not be elected again.
+    scene.world.network.drops =
+        Box::new(move |letter| matches!(letter, Letter::Message(it) if it.from == replica));
+    [second, third].into_iter().for_each(|at| scene.world.start(at));
+    scene.world.pulses(60);
+    scene.world.network.drops = Box::new(|_| false);
+    scene.world.pulses(300);
+    assert_eq!(scene.world.wrong, [""; 0]);
+    assert_eq!(scene.readable(deposed, &receipts).len(), receipts.len());
+    assert_eq!(scene.world.agreement.disagreement(&scene.world.hosts), None);
+}
+
+#[test]
 fn a_snapshot_replaces_commands_that_are_damaged_on_every_running_replica() {
     let mut scene = Scene::new();
     scene.partition = PartitionId::CONTROL;
