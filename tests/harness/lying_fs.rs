@@ -6,6 +6,7 @@
 //! Slices of maps are watched: one that is written over, or that shows what nobody wrote, is a violation.
 
 mod content;
+mod erasures;
 mod image;
 mod keep;
 mod names;
@@ -13,11 +14,14 @@ mod open_file;
 mod state;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use caudal_broker_log::{File, FileCache, Fs, OpenMode};
 
+use content::Content;
+use erasures::Watch;
+pub use erasures::{Erasure, Snapshot};
 use names::Node;
 use open_file::OpenFile;
 use state::{Plan, State, Step, power_cut};
@@ -110,12 +114,43 @@ pub fn is_power_cut(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// The file system. Clones are the same one.
 #[derive(Clone)]
-pub struct LyingFs(Arc<Mutex<State>>, Arc<FileCache>);
+pub struct LyingFs {
+    state: Arc<Mutex<State>>,
+    cache: Arc<FileCache>,
+    /// Whether this handle belongs to the program under test.
+    is_program: bool,
+}
 
 impl LyingFs {
     /// A file system with nothing but the folder [`ROOT`].
     pub fn new(seed: u64) -> LyingFs {
-        LyingFs(Arc::new(Mutex::new(State::new(seed, Path::new(ROOT)))), Arc::default())
+        let state = Arc::new(Mutex::new(State::new(seed, Path::new(ROOT))));
+        LyingFs { state, cache: Arc::default(), is_program: false }
+    }
+
+    /// The same file system, for the program under test. Its [`Erasure`]s can be told from those of the test.
+    pub fn for_program(&self) -> LyingFs {
+        LyingFs { is_program: true, ..self.clone() }
+    }
+
+    /// Reports every [`Erasure`] of the watched files from now on. `report` must not use this file system.
+    pub fn watch(&self, is_watched: fn(&Path) -> bool, report: impl Fn(Erasure) + Send + 'static) {
+        self.state().watch = Some(Watch { is_watched, report: Box::new(report) });
+    }
+
+    /// The paths of all watched files.
+    pub fn watched_files(&self) -> Vec<PathBuf> {
+        self.state().watched_files(Path::new(ROOT)).into_iter().map(|(path, _)| path).collect()
+    }
+
+    /// A file as it is now. Unlike a read, this neither meets nor uses up a planned fault.
+    ///
+    /// # Errors
+    /// When there is no such file.
+    pub fn snapshot(&self, path: &Path) -> io::Result<Snapshot> {
+        let mut state = self.state();
+        let file = state.names.file(path)?;
+        Ok(state.snapshot(file))
     }
 
     /// Ends the world: open files are dead, planned faults are forgotten, and the next process finds what is left.
@@ -172,6 +207,11 @@ impl LyingFs {
         self.state().used()
     }
 
+    /// How many calls the quota has rejected.
+    pub fn rejections(&self) -> u64 {
+        self.state().rejections
+    }
+
     /// Whether reads can go past the cache.
     pub fn set_direct_reads(&self, possible: bool) {
         self.state().direct_reads = possible;
@@ -182,10 +222,7 @@ impl LyingFs {
     /// # Errors
     /// When there is no such file.
     pub fn flip(&self, path: &Path, position: u64, mask: u8) -> io::Result<()> {
-        let mut state = self.state();
-        let file = state.names.file(path)?;
-        state.content(file).change_at_rest(position, |byte| byte ^ mask);
-        Ok(())
+        self.damage(path, |content| content.change_at_rest(position, |byte| byte ^ mask))
     }
 
     /// Overwrites bytes at rest with zeros.
@@ -193,12 +230,7 @@ impl LyingFs {
     /// # Errors
     /// When there is no such file.
     pub fn zero(&self, path: &Path, range: std::ops::Range<u64>) -> io::Result<()> {
-        let mut state = self.state();
-        let file = state.names.file(path)?;
-        for position in range {
-            state.content(file).change_at_rest(position, |_| 0);
-        }
-        Ok(())
+        self.damage(path, |content| range.for_each(|position| content.change_at_rest(position, |_| 0)))
     }
 
     /// Whether the disk gives no block of which a failed sync lost something, until it is written again or the power goes.
@@ -211,17 +243,12 @@ impl LyingFs {
     /// # Errors
     /// When there is no such file.
     pub fn make_unreadable(&self, path: &Path, start: u64, end: u64) -> io::Result<()> {
-        let mut state = self.state();
-        let file = state.names.file(path)?;
-        state.content(file).unreadable.insert(start, end);
-        Ok(())
+        self.damage(path, |content| content.unreadable.insert(start, end))
     }
 
-    /// Whether a file exists, and part of it cannot be read.
-    pub fn has_unreadable_part(&self, path: &Path) -> bool {
-        let mut state = self.state();
-        let Ok(file) = state.names.file(path) else { return false };
-        state.content(file).unreadable.touches(0, u64::MAX)
+    /// The file of the last write, if that failed because it shared a block with unreadable bytes. It is returned only once.
+    pub fn take_refused_write(&self) -> Option<PathBuf> {
+        self.state().refused_write.take()
     }
 
     /// The disk gives all of a file again.
@@ -252,7 +279,14 @@ impl LyingFs {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn damage(&self, path: &Path, change: impl FnOnce(&mut Content)) -> io::Result<()> {
+        let mut state = self.state();
+        let file = state.names.file(path)?;
+        state.erasing((file, path), false, |state| change(state.content(file)));
+        Ok(())
     }
 
     fn read<T>(&self, path: &Path, run: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
@@ -309,15 +343,21 @@ impl Fs for LyingFs {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.change(Op::Rename, to, "rename to", |state| state.names.rename(from, to))
+        self.change(Op::Rename, to, "rename to", |state| {
+            state.renaming(&[from, to], self.is_program, |state| state.names.rename(from, to))
+        })
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
-        self.change(Op::Rename, one, "exchange", |state| state.names.exchange(one, other))
+        self.change(Op::Rename, one, "exchange", |state| {
+            state.renaming(&[one, other], self.is_program, |state| state.names.exchange(one, other))
+        })
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.change(Op::Remove, path, "remove", |state| state.names.remove_file(path))
+        self.change(Op::Remove, path, "remove", |state| {
+            state.renaming(&[path], self.is_program, |state| state.names.remove_file(path))
+        })
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
@@ -326,7 +366,9 @@ impl Fs for LyingFs {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.change(Op::Remove, path, "remove folder", |state| state.names.remove_all(path))
+        self.change(Op::Remove, path, "remove folder", |state| {
+            state.renaming(&[path], self.is_program, |state| state.names.remove_all(path))
+        })
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
@@ -334,7 +376,7 @@ impl Fs for LyingFs {
     }
 
     fn file_cache(&self) -> &Arc<FileCache> {
-        &self.1
+        &self.cache
     }
 }
 

@@ -11,6 +11,7 @@ use caudal_broker::state::{Catalog, PartitionPlacement};
 
 use crate::broker::{Broker, GROUP_PARTITIONS};
 use crate::hosts::{Host, node};
+use crate::last_copies::acknowledged::Acknowledged;
 use crate::world::{PARTITIONS, partition_id};
 
 /// What has been seen of each partition so far.
@@ -24,6 +25,7 @@ pub(crate) struct Agreement {
     batches: BTreeMap<(PartitionId, i64), (i64, Term)>,
     /// The log start that each committed trim has set.
     trims: BTreeMap<(PartitionId, Index), i64>,
+    pub(crate) acknowledged: Acknowledged,
     /// Whether loss entries may replace committed ones. [`crate::copies`] then checks their records.
     pub(crate) allows_losses: bool,
     /// The replicas that a recovery has given up. One that returns runs until its broker learns of that.
@@ -170,6 +172,9 @@ impl Agreement {
                 continue;
             }
             let found = hash(&entry);
+            if !known.contains_key(&entry.index) {
+                self.acknowledged.learn(partition, &entry);
+            }
             let agreed = known.entry(entry.index).or_insert(found);
             if *agreed != found {
                 return Err(format!(

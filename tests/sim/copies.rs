@@ -3,18 +3,21 @@
 //! The copies are found on the disks, without asking a broker. A record may be missing or reported as lost only if no replica
 //! has a copy for which the cluster is accountable.
 
+mod holes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use caudal_broker::ids::{PartitionId, ReplicaId, Term};
+use caudal_broker::ids::{Index, PartitionId, ReplicaId, Term};
 use caudal_broker::log::OffsetRange;
-use caudal_broker::state::Catalog;
+use caudal_broker::state::{Catalog, Recovery};
 use caudal_broker_base::marks;
 use caudal_harness::history::Event;
 use caudal_proto::peer::Lack;
 
+use self::holes::Holes;
 use crate::agreement::Agreement;
-use crate::faults::stored_log::{IntactFrame, intact_batches};
+use crate::faults::stored_log::{IntactFrame, intact_batches, intact_entries};
 use crate::hosts::Host;
 use crate::world::{World, partition_id, record_partitions};
 
@@ -23,6 +26,7 @@ type BatchId = (PartitionId, i64, Term);
 
 #[derive(Default)]
 struct Batch {
+    index: Index,
     /// The offset after its last record.
     end: i64,
     /// The replicas that had an intact copy when one was last seen. Empty if a fault has destroyed all of them.
@@ -40,6 +44,7 @@ struct Batch {
 #[derive(Default)]
 pub(crate) struct Copies {
     batches: BTreeMap<BatchId, Batch>,
+    holes: Holes,
     /// The batches whose last copy a fault has destroyed, until a replica reports their loss.
     unreported: BTreeSet<BatchId>,
     /// Those of them that no log had when a repair decided on loss entries. It reports them only after it has finished.
@@ -69,14 +74,18 @@ impl Copies {
         let is_verifiable = |replica: &ReplicaId| !(is_sole && batch.enclosed.contains(replica));
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
-        // Guarantee 8: a repair does not store what may belong to another history.
-        let is_from_earlier_term = agreement.has_leader_after(id, term);
+        // Guarantee 8: directly before a lost range, a repair does not store what may belong to another history.
+        let is_available = |replica| is_placed(replica) && !self.abandoned.contains(&replica);
+        let needs_proof = || {
+            agreement.has_leader_after(id, term)
+                && self.holes.precedes_loss((id, batch.index, term), is_available)
+        };
         batch
             .holders
             .difference(&self.abandoned)
             .copied()
             .filter(is_verifiable)
-            .filter(|replica| !(is_from_earlier_term && batch.unproven.contains(replica)))
+            .filter(|replica| !(batch.unproven.contains(replica) && needs_proof()))
             .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
 
@@ -95,10 +104,12 @@ impl World {
     /// Runs a fault that damages disks, and notes the batches whose last copy it destroys. No time may pass in it.
     pub(crate) fn destroying(&mut self, ids: &[PartitionId], fault: impl FnOnce(&mut World)) {
         let before = self.find_copies(ids);
+        let entries_before = self.copies.as_ref().map(|copies| copies.holes.last_scan());
         fault(self);
         let after = self.find_copies(ids);
 
         let Some(copies) = &mut self.copies else { return };
+        copies.holes.note_fault(&entries_before.unwrap_or_default());
         for id in before.difference(&after) {
             tracing::info!("the last copy of offset {} of {} is destroyed", id.1, id.0);
             copies.batches.get_mut(id).expect("it was found before").holders.clear();
@@ -126,9 +137,15 @@ impl World {
     }
 
     /// A recovery must keep the records of these replicas, although it deletes them.
-    pub(crate) fn note_recovery(&mut self, reachable: Vec<ReplicaId>) {
-        if let Some(copies) = &mut self.copies {
-            copies.recovered.extend(reachable);
+    pub(crate) fn note_recovery(&mut self, reachable: Vec<ReplicaId>, plan: &Recovery) {
+        let Some(copies) = &mut self.copies else { return };
+        for replica in reachable {
+            // Guarantee 8: the command has said that the kept replica cannot fetch from the others.
+            if plan.has_failed_to_fetch && plan.replica != Some(replica) {
+                copies.abandoned.insert(replica);
+            } else {
+                copies.recovered.insert(replica);
+            }
         }
     }
 
@@ -136,34 +153,37 @@ impl World {
     fn find_copies(&mut self, ids: &[PartitionId]) -> BTreeSet<BatchId> {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
-        for host in self.hosts.iter().filter(|host| !host.gone) {
-            for (id, replica, frame) in intact_batches(host, ids) {
-                let IntactFrame { header, is_enclosed, is_synced, is_committed } = frame;
-                let key = (id, header.base_offset.0, header.term);
-                let batch = copies.batches.entry(key).or_default();
-                batch.end = header.next_offset().0;
-                // A power cut may take it, and guarantee 9 says the same of damage above the durable mark.
-                if !is_synced {
-                    continue;
-                }
-                if found.insert(key) {
-                    batch.holders.retain(|holder| copies.recovered.contains(holder));
-                }
-                if batch.is_given_up {
-                    tracing::info!("replica {replica} has offset {} of {id}, which was given up", key.1);
-                }
-                if is_enclosed {
-                    batch.enclosed.insert(replica);
-                } else {
-                    batch.enclosed.remove(&replica);
-                }
-                batch.holders.insert(replica);
+        let hosts = self.hosts.iter().filter(|host| !host.gone);
+        let entries: Vec<_> = hosts.flat_map(|host| intact_entries(host, ids)).collect();
+        copies.holes.note_scan(&entries);
 
-                if is_committed {
-                    batch.unproven.remove(&replica);
-                } else {
-                    batch.unproven.insert(replica);
-                }
+        for (id, replica, frame) in entries.into_iter().filter(|(_, _, frame)| frame.header.count > 0) {
+            let IntactFrame { header, is_enclosed, is_synced, is_committed } = frame;
+            let key = (id, header.base_offset.0, header.term);
+            let batch = copies.batches.entry(key).or_default();
+            batch.index = header.index;
+            batch.end = header.next_offset().0;
+            // A power cut may take it, and guarantee 9 says the same of damage above the durable mark.
+            if !is_synced {
+                continue;
+            }
+            if found.insert(key) {
+                batch.holders.retain(|holder| copies.recovered.contains(holder));
+            }
+            if batch.is_given_up {
+                tracing::info!("replica {replica} has offset {} of {id}, which was given up", key.1);
+            }
+            if is_enclosed {
+                batch.enclosed.insert(replica);
+            } else {
+                batch.enclosed.remove(&replica);
+            }
+            batch.holders.insert(replica);
+
+            if is_committed {
+                batch.unproven.remove(&replica);
+            } else {
+                batch.unproven.insert(replica);
             }
         }
         found

@@ -1,6 +1,5 @@
 //! Brokers that start, crash and start again, each on a disk of its own.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use caudal_broker::ids::{NodeId, PartitionId, ReplicaId};
@@ -116,8 +115,9 @@ impl World {
             self.hosts[at].fs.set_quota(None);
         }
 
+        self.last_copies.watch(at, &self.hosts[at].fs);
         for _ in 0..20 {
-            let fs = Arc::clone(&self.hosts[at].fs) as Arc<dyn Fs>;
+            let fs = Arc::new(self.hosts[at].fs.for_program()) as Arc<dyn Fs>;
             let seed = self.seed.wrapping_add(at as u64 * 7919);
             let Host { memory, memory_id, replaced, .. } = &mut self.hosts[at];
             let new_id = || {
@@ -325,8 +325,9 @@ impl World {
         let Some(Err(fatal)) = self.hosts[at].broker.as_mut().map(act) else { return };
         tracing::info!("the broker exits: {fatal}");
         // A write fails if it shares a block with a bad sector, as the first one after a truncated end may.
-        let written = fatal.what.strip_prefix("write of ").map(Path::new);
-        let meets_bad_sector = written.is_some_and(|path| self.hosts[at].fs.has_unreadable_part(path));
+        let refused = self.hosts[at].fs.take_refused_write();
+        let meets_bad_sector =
+            refused.is_some_and(|path| fatal.what == format!("write of {}", path.display()));
         if !self.hosts[at].planned && !meets_bad_sector {
             self.wrong.push(format!("broker {at} stops on a healthy disk: {fatal}"));
         }

@@ -2,6 +2,8 @@
 //!
 //! A problem that names no remedy is left alone, so a partition that does not heal by itself then fails the run.
 
+pub(crate) mod setbacks;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 use std::path::Path;
@@ -15,6 +17,7 @@ use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{self, Recovery, Request, accepted_losses};
 use caudal_harness::lying_fs::{Crash, ROOT};
 
+use self::setbacks::Setbacks;
 use crate::agreement::catalog;
 use crate::faults::stored_log::{StoredLog, readable_bytes};
 use crate::hosts::node;
@@ -43,6 +46,7 @@ const REPAIR_SECONDS: u64 = 30;
 pub(crate) struct Operator {
     /// A broker that the operator has given up. The runbook then applies, whether or not a report names it.
     pub(crate) lost_host: Option<usize>,
+    pub(crate) setbacks: Setbacks,
     /// For how many seconds each partition has been unable to commit.
     outages: BTreeMap<PartitionId, u64>,
     /// For how many seconds a repair of each partition has waited for a change of the voters.
@@ -93,6 +97,7 @@ impl World {
 
     /// Called once a second.
     pub(crate) fn apply_remedies(&mut self) {
+        self.end_setbacks();
         self.free_disk_space();
         for id in record_partitions() {
             self.copy_unreadable_segments(id);
@@ -111,6 +116,9 @@ impl World {
                 "a trim frees nothing on broker {at}, and health does not ask for disk space"
             ));
         }
+        if self.operator.setbacks.has_full_disk() {
+            return Err("a disk is still full".to_owned());
+        }
         if self.copies.is_some() && !self.health_report().is_empty() {
             return Err("health still reports a problem".to_owned());
         }
@@ -123,7 +131,7 @@ impl World {
     /// The runbook "A disk is full". Health always suggests a larger disk too, which would hide a repair that ignores the trim.
     /// So a broker with a quarantined replica gets one only if the report about that replica asks for it.
     fn free_disk_space(&mut self) {
-        if !self.hosts.iter().any(|host| host.stays_full) {
+        if !self.hosts.iter().any(|host| host.stays_full) || self.delays_disk_space() {
             return;
         }
         self.operator.full_seconds += 1;
@@ -140,7 +148,9 @@ impl World {
                     && !self.is_recovery_advised(*id)
                     && !self.replica_problems(at, *id).iter().any(|text| text.contains(DISK_SPACE))
             };
-            if self.hosts[at].stays_full && !record_partitions().iter().any(is_silent) {
+            // Without space for a snapshot of the control partition, a broker does not even learn of a replacement.
+            let is_isolated = self.probe(at, PartitionId::CONTROL).is_none();
+            if self.hosts[at].stays_full && (is_isolated || !record_partitions().iter().any(is_silent)) {
                 tracing::info!("the operator adds disk space on host {at}");
                 self.hosts[at].stays_full = false;
                 self.hosts[at].fs.set_quota(None);
@@ -296,14 +306,20 @@ impl World {
     /// A dry run, and the recovery if that succeeds.
     fn try_recovery(&mut self, id: PartitionId) {
         let Some(Ok(plan)) = self.call_recover(id, true) else { return };
+        if !self.proceeds_with(&plan) {
+            return;
+        }
+
         let reachable = self.begin_recovery(id);
         let kept_log = self.examine_kept_log(id, &plan);
+        let given_up = self.given_up_by(id, &plan);
         if let Some(Err(_)) = self.call_recover(id, false) {
             return;
         }
 
         tracing::info!("the operator has recovered {id}: {plan:?}");
-        self.note_recovery(reachable);
+        self.note_recovery(reachable, &plan);
+        self.agreement.acknowledged.forget(&given_up);
         self.continue_from(kept_log);
         // The successor uses the indexes after the end of its log again.
         self.agreement.forget_from(id, Index(0));
@@ -370,6 +386,7 @@ impl World {
                 self.wrong.push(format!("health reports a loss in {id}, but {why}: {range:?}"));
             }
         }
+        self.agreement.acknowledged.accept_loss(id, &lost);
         let change = accepted_losses::change(topic, id.partition, &lost, Offset(0));
         self.ask_control(Waiting::Other, Request::Annotate(Box::new(change)));
         self.coverage.counts.add("accepted losses", 1);

@@ -40,6 +40,7 @@ use crate::writer::Writer;
 /// The numbers of Raft's message types.
 const APPEND: i32 = 3;
 const HEARTBEAT: i32 = 8;
+const PRE_VOTE: i32 = 17;
 
 /// Three brokers with a topic, and nothing that happens to them by chance.
 fn three(memory: bool) -> World {

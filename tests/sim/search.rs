@@ -49,7 +49,7 @@ fn search() {
     let jobs = number("CAUDAL_SIM_JOBS").unwrap_or(cores).min(count).max(1);
     let filter = env::var("CAUDAL_SIM_ONLY").unwrap_or_default();
     let is_wanted = |seed: &u64| matches(&Scenario::new(*seed), &filter);
-    assert!((0..FILTER_SAMPLE).any(|seed| is_wanted(&seed)), "no scenario matches {filter:?}");
+    assert!((first..first + FILTER_SAMPLE).any(|seed| is_wanted(&seed)), "no scenario matches {filter:?}");
 
     eprintln!("searching from seed {first} with {jobs} workers");
     if let Some(seconds) = seconds {

@@ -14,6 +14,7 @@ use crate::copies::Copies;
 use crate::coverage::Coverage;
 use crate::faults::budget::Budget;
 use crate::hosts::{Host, identity, node};
+use crate::last_copies::LastCopies;
 use crate::members::Members;
 use crate::network::Network;
 use crate::outdated_logs::OutdatedLog;
@@ -51,6 +52,7 @@ pub(crate) struct World {
     pub(crate) damage: Budget,
     /// Set if the damage to records is not limited by the budget.
     pub(crate) copies: Option<Copies>,
+    pub(crate) last_copies: LastCopies,
     pub(crate) operator: Operator,
     /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
@@ -143,6 +145,7 @@ impl World {
             rotten: BTreeMap::new(),
             damage: Budget::default(),
             copies: None,
+            last_copies: LastCopies::default(),
             operator: Operator::default(),
             forgetful: None,
             last_clock_error_ms: 0,
@@ -303,6 +306,7 @@ impl World {
         }
         self.wrong.extend(self.agreement.check(&self.hosts).err());
         self.check_reported_losses();
+        self.check_last_copies();
         self.coverage.look(&self.hosts);
         if self.founders > 3 {
             self.switch_off();

@@ -53,6 +53,18 @@ impl Image {
         touched
     }
 
+    /// Whether a write would change a byte that is not zero.
+    pub(super) fn is_overwritten_by(&self, position: u64, bytes: &[u8]) -> bool {
+        let end = position + bytes.len() as u64;
+        let mut sectors = self.sectors.range(position / SECTOR as u64..end.div_ceil(SECTOR as u64));
+        sectors.any(|(number, sector)| {
+            let start = number * SECTOR as u64;
+            let old = &sector[position.saturating_sub(start) as usize..];
+            let new = &bytes[start.saturating_sub(position) as usize..];
+            old.iter().zip(new).any(|(old, new)| *old != 0 && old != new)
+        })
+    }
+
     /// Cuts or extends. What is cut away reads as zeros when the file grows again.
     pub(super) fn set_length(&mut self, length: u64) {
         if length < self.length {

@@ -102,6 +102,16 @@ impl Names {
         Ok(names)
     }
 
+    /// The files at or below a path.
+    pub(super) fn files_within<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = (&'a PathBuf, u64)> {
+        let within =
+            self.current.range(path.to_owned()..).take_while(move |(name, _)| name.starts_with(path));
+        within.filter_map(|(name, node)| match node {
+            Node::File(file) => Some((name, *file)),
+            Node::Folder => None,
+        })
+    }
+
     /// An error unless it is a folder without names.
     pub(super) fn check_empty(&self, path: &Path) -> io::Result<()> {
         self.folder(path)?;

@@ -79,10 +79,13 @@ impl File for OpenFile {
                 let text = format!("{}: {position}..{end} is written, {from}..{to} is held", self.show());
                 state.violation(text);
             }
-            if state.content(self.file).refuses_write(position, end) {
+            let is_refused = state.content(self.file).refuses_write(position, end);
+            state.refused_write = is_refused.then(|| self.path.clone());
+            if is_refused {
                 return Err(io::Error::from_raw_os_error(EIO));
             }
-            match step {
+
+            let write = |state: &mut State| match step {
                 Step::Goes => {
                     state.take_room(self.file, end)?;
                     state.content(self.file).write(position, &bytes);
@@ -96,7 +99,14 @@ impl File for OpenFile {
                     state.write_part(self.file, position, &bytes);
                     Err(fault.into())
                 }
+            };
+            // Most writes are appends, which need no snapshots.
+            if state.is_watched(&self.path)
+                && state.content(self.file).cached.is_overwritten_by(position, &bytes)
+            {
+                return state.erasing((self.file, &self.path), self.fs.is_program, write);
             }
+            write(state)
         })
     }
 
@@ -172,7 +182,9 @@ impl File for OpenFile {
                 let content = state.content(self.file);
                 content.room = content.room.min(length);
                 state.take_room(self.file, length)?;
-                state.content(self.file).set_length(length);
+                state.erasing((self.file, &self.path), self.fs.is_program, |state| {
+                    state.content(self.file).set_length(length);
+                });
                 Ok(())
             })
         })

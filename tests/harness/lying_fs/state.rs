@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::seeded::Seeded;
 
 use super::content::Content;
+use super::erasures::Watch;
 use super::image::SECTOR;
 use super::names::{Names, Node};
 use super::{Fault, Op, PowerCut};
@@ -48,6 +49,11 @@ pub(super) struct State {
     /// The changing calls so far.
     pub(super) operations: u64,
     pub(super) quota: Option<u64>,
+    /// How many calls the quota has rejected.
+    pub(super) rejections: u64,
+    /// The file of the last write, if unreadable bytes made that fail.
+    pub(super) refused_write: Option<PathBuf>,
+    pub(super) watch: Option<Watch>,
     pub(super) direct_reads: bool,
     pub(super) failed_is_unreadable: bool,
     pub(super) violations: Vec<String>,
@@ -69,6 +75,9 @@ impl State {
             failing_call: None,
             operations: 0,
             quota: None,
+            rejections: 0,
+            refused_write: None,
+            watch: None,
             direct_reads: true,
             failed_is_unreadable: false,
             violations: Vec::new(),
@@ -150,6 +159,7 @@ impl State {
         }
         // After a power cut, `has` is the length and not a whole block. Overwriting those bytes needs no space.
         if length > has && self.quota.is_some_and(|quota| self.used() + (wanted - has) > quota) {
+            self.rejections += 1;
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.content(file).room = wanted;
@@ -187,6 +197,7 @@ impl State {
     pub(super) fn crash(&mut self, power_dies: bool) {
         self.epoch += 1;
         self.plans.clear();
+        self.refused_write = None;
         (self.left, self.cut, self.failing_call) = (None, false, None);
         if power_dies {
             self.names.crash(&mut self.random);

@@ -420,3 +420,35 @@ fn a_file_is_alone_when_nobody_has_it_open_or_holds_a_slice() {
     drop(file);
     assert_eq!(alone(), Ok(()));
 }
+
+#[test]
+fn only_calls_that_destroy_watched_bytes_are_erasures() {
+    let fs = LyingFs::new(1);
+    let erasures = Arc::new(Mutex::new(Vec::new()));
+    let reported = Arc::clone(&erasures);
+    fs.watch(
+        |path| !path.ends_with("ignored"),
+        move |erasure| {
+            let after = erasure.after.map(|after| after.bytes());
+            reported.lock().unwrap().push((erasure.is_by_program, erasure.before.bytes(), after));
+        },
+    );
+
+    let program = fs.for_program();
+    let file = durable_file(&program, "a");
+    write(&*file, 0, &[1, 0]).unwrap();
+    write(&*file, 0, &[1, 2]).unwrap();
+    program.rename(&path("a"), &path("b")).unwrap();
+    assert!(erasures.lock().unwrap().is_empty());
+
+    write(&*file, 1, &[3]).unwrap();
+    fs.flip(&path("b"), 0, 4).unwrap();
+    program.rename(&path("b"), &path("ignored")).unwrap();
+    program.remove_file(&path("ignored")).unwrap();
+    let expected = [
+        (true, vec![1, 2], Some(vec![1, 3])),
+        (false, vec![1, 3], Some(vec![5, 3])),
+        (true, vec![5, 3], None),
+    ];
+    assert_eq!(*erasures.lock().unwrap(), expected);
+}

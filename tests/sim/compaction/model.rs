@@ -8,11 +8,11 @@ use caudal_broker::log::{Kind, ReadError, Reader};
 use caudal_broker::node::Probe;
 use caudal_proto::batch::{self, HEADER_BYTES, Header};
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Record {
     pub(crate) offset: i64,
     pub(super) timestamp: i64,
-    pub(super) key: Option<Vec<u8>>,
+    pub(crate) key: Option<Vec<u8>>,
     /// The checksum of the value; `None` for a tombstone.
     pub(super) value: Option<u32>,
     /// The number in its header.
@@ -20,7 +20,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    pub(super) fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         self.key.is_some() && self.value.is_none()
     }
 }

@@ -115,11 +115,18 @@ pub(crate) struct IntactFrame {
     pub(crate) is_committed: bool,
 }
 
-/// The batches with valid checksums on a host, including those between damaged ones.
+/// The batches among [`intact_entries`].
 pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, IntactFrame)> {
+    let mut entries = intact_entries(host, ids);
+    entries.retain(|(_, _, frame)| frame.header.count > 0);
+    entries
+}
+
+/// The entries with valid checksums in the logs of a host, including those between damaged ones.
+pub(crate) fn intact_entries(host: &Host, ids: &[PartitionId]) -> Vec<(PartitionId, ReplicaId, IntactFrame)> {
     let root = Path::new(ROOT);
     let records = MetaLog::peek(&*host.fs, root).unwrap_or_default();
-    let mut batches = Vec::new();
+    let mut entries = Vec::new();
     for &id in ids.iter().filter(|id| has_records(**id)) {
         let Some(meta) = records.get(&id).filter(|meta| !meta.removed) else { continue };
         let probe = host.broker.as_ref().and_then(|broker| broker.probe(id));
@@ -130,13 +137,13 @@ pub(crate) fn intact_batches(host: &Host, ids: &[PartitionId]) -> Vec<(Partition
             for frame in
                 intact_frames(&readable_bytes(&host.fs, &directory.join(name)), synced, meta.known_commit())
             {
-                if frame.header.count > 0 && frame.header.index.0 >= meta.first_index {
-                    batches.push((id, ReplicaId(meta.replica_id), frame));
+                if frame.header.index.0 >= meta.first_index {
+                    entries.push((id, ReplicaId(meta.replica_id), frame));
                 }
             }
         }
     }
-    batches
+    entries
 }
 
 /// The content of a file, with zeros in place of unreadable blocks.
@@ -151,8 +158,11 @@ pub(crate) fn readable_bytes(fs: &LyingFs, path: &Path) -> Vec<u8> {
     bytes
 }
 
-fn intact_frames(bytes: &[u8], synced: Index, commit: Index) -> Vec<IntactFrame> {
-    // Each frame with the number of gaps before it.
+/// A frame with its payload, and the number of gaps before it.
+type ScannedFrame<'a> = (FrameHeader, &'a [u8], usize);
+
+/// The frames with valid checksums, and the number of all gaps.
+pub(crate) fn scan_frames(bytes: &[u8]) -> (Vec<ScannedFrame<'_>>, usize) {
     let mut frames = Vec::new();
     let mut gaps = 0;
     let mut end = FRAMES_AT as usize;
@@ -168,15 +178,20 @@ fn intact_frames(bytes: &[u8], synced: Index, commit: Index) -> Vec<IntactFrame>
 
         gaps += usize::from(position > end);
         end = position + header.frame_bytes() as usize;
-        if bytes.get(position + FRAME_HEADER_BYTES..end).is_some_and(|payload| header.check_payload(payload))
-        {
-            frames.push((header, gaps));
+        let payload = bytes.get(position + FRAME_HEADER_BYTES..end);
+        if let Some(payload) = payload.filter(|payload| header.check_payload(payload)) {
+            frames.push((header, payload, gaps));
         }
         position = end;
     }
-    let frames = frames.into_iter();
+    (frames, gaps)
+}
+
+fn intact_frames(bytes: &[u8], synced: Index, commit: Index) -> Vec<IntactFrame> {
+    let (frames, gaps) = scan_frames(bytes);
     frames
-        .map(|(header, before)| IntactFrame {
+        .into_iter()
+        .map(|(header, _, before)| IntactFrame {
             is_committed: header.index <= commit,
             header,
             is_enclosed: before > 0 && before < gaps,

@@ -191,7 +191,10 @@ impl World {
         }
         self.undrain();
         self.join_again();
-        self.reconnect();
+        // Each new connection retries a failed repair, and a replica is replaced only in the pause between two attempts.
+        if !self.operator.setbacks.is_delaying() {
+            self.reconnect();
+        }
     }
 
     /// Ends all cuts, and lets the running brokers notice each other.

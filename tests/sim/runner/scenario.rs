@@ -5,6 +5,7 @@
 
 use crate::copies::Copies;
 use crate::faults::{FAULTS, Fault, SEVERE_FAULTS};
+use crate::remedies::setbacks::Setbacks;
 use crate::rng::Rng;
 use crate::world::World;
 
@@ -201,6 +202,9 @@ impl Scenario {
         world.agreement.allows_losses = world.copies.is_some();
         world.rolls_often = self.has(Fault::DeletedFiles);
         world.traced = self.is_hashed;
+        if self.seed >= FIRST_SEVERE_SEED {
+            world.operator.setbacks = Setbacks::new(self.seed);
+        }
         if self.has_little_memory {
             world.shard_memory.uncommitted_bytes = 1024;
         }

@@ -4,6 +4,7 @@ mod discarded;
 mod doubt;
 mod full_disks;
 mod histories;
+mod last_copies;
 mod leaders;
 mod losses;
 mod missing_segments;

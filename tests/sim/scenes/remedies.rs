@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use caudal_broker::ids::Offset;
-use caudal_broker::log::{Fs, paths};
+use caudal_broker::log::{Fs, OpenMode, paths};
 use caudal_harness::history::Event;
 use caudal_harness::lying_fs::ROOT;
 
 use super::*;
 use crate::copies::Copies;
-use crate::faults::stored_log::StoredLog;
+use crate::faults::stored_log::{StoredLog, intact_batches};
+use crate::network::Letter;
 use crate::rot::FRAMES_AT;
 
 /// Brokers whose copies are tracked, with three committed records in partition 0.
@@ -330,4 +331,88 @@ fn health_names_the_replica_that_has_missed_a_change_of_the_voters() {
     assert_eq!(world.health_report(), [""; 0]);
     assert_eq!(world.agreement.disagreement(&world.hosts), None);
     assert_eq!(check_final_reads(&mut world), [""; 0]);
+}
+
+/// No replica has stored the commit of the last records. That excuses nothing, because no hole is near them.
+#[test]
+fn an_election_keeps_an_acknowledged_tail_whose_commit_is_not_stored() {
+    let (mut world, id) = with_records(3);
+    let leader = world.leader(id).expect("a leader");
+    let [holder, lagging] = [1, 2].map(|n| (leader + n) % 3);
+    let replica = world.probe(holder, id).expect("a replica").replica.0;
+    assert!(world.is_acknowledged(id));
+    world.crash_as(lagging, Crash::ProcessDies);
+    assert!(world.is_acknowledged(id));
+    world.check_replicas();
+
+    // Every fault makes the checker scan the disks, even one that hits nothing.
+    world.destroying(&[id], |_| {});
+    for at in [leader, holder] {
+        world.crash_as(at, Crash::ProcessDies);
+        let (_, _, last) = intact_batches(&world.hosts[at], &[id]).pop().expect("a batch");
+        assert!(last.header.base_offset == Offset(4) && !last.is_committed);
+    }
+
+    // At first, only the lagging replica can ask for votes.
+    world.network.drops = Box::new(
+        move |letter| matches!(letter, Letter::Message(it) if it.r#type == PRE_VOTE && it.from == replica),
+    );
+    world.start(holder);
+    world.start(lagging);
+    world.pulses(100);
+    world.network.drops = Box::new(|_| false);
+    world.pulses(100);
+    assert!(world.leader(id).is_some());
+
+    // Other checks would notice the loss too, but only this one is under test.
+    drop(world.agreement.check(&world.hosts));
+    assert_eq!(check_final_reads(&mut world), [""; 0]);
+}
+
+#[test]
+fn a_broker_may_exit_only_if_its_write_meets_the_unreadable_block() {
+    for is_at_end in [false, true] {
+        let (mut world, id) = with_records(1);
+        let batch = Writer::new(99, 0, false, Acks::All).make(vec![100], world.now.wall_ms, 20_000).batch;
+        world.answer_to(id, &batch).expect("a receipt");
+        world.pulses(30);
+        assert!(world.write_back(0));
+
+        let log = StoredLog::read(&world.hosts[0].fs, id).expect("a log");
+        let last = log.durable().last().expect("a frame");
+        let block = if is_at_end { last.bytes.end / 4096 * 4096 } else { 2 * FRAMES_AT };
+        world.hosts[0].fs.make_unreadable(&last.path, block, block + 4096).expect("a segment");
+        world.note_damage(0, &[id]);
+
+        let is_acknowledged = world.is_acknowledged(id);
+        assert_eq!(world.wrong, [""; 0]);
+        assert_eq!((is_acknowledged, world.hosts[0].broker.is_none()), (!is_at_end, is_at_end));
+    }
+}
+
+#[test]
+fn the_removal_of_a_last_copy_is_detected_unless_any_file_has_another_or_it_is_trimmed() {
+    let (mut world, id) = with_records(3);
+    world.call_leader(id, Call::Trim { partition: id, before: Offset(1), validate_only: false });
+    world.pulses(30);
+    let segment = StoredLog::read(&world.hosts[0].fs, id).expect("a log").durable()[0].path.clone();
+    (0..3).for_each(|at| world.crash_as(at, Crash::ProcessDies));
+    let [first, second] = [0, 1].map(|at| world.hosts[at].fs.for_program());
+
+    // A fault destroys one copy, and a broker deletes the second. The last one only gets another name.
+    let renamed = Path::new(ROOT).join("anywhere");
+    world.hosts[2].fs.remove_file(&segment).expect("a segment");
+    second.remove_file(&segment).expect("a segment");
+    first.rename(&segment, &renamed).expect("a segment");
+    world.check_replicas();
+    assert_eq!(world.wrong, [""; 0]);
+
+    first.open(&renamed, OpenMode::ReadWrite).and_then(|file| file.set_len(FRAMES_AT)).expect("a file");
+    world.check_replicas();
+    assert_eq!(world.wrong.len(), 1, "{:?}", world.wrong);
+    assert!(
+        world.wrong[0].contains("last intact copy") && world.wrong[0].contains("[1, 2]"),
+        "{:?}",
+        world.wrong
+    );
 }
