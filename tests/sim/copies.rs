@@ -62,7 +62,7 @@ pub(crate) struct Copies {
 impl Copies {
     /// A replica whose copy of a batch must not have been lost.
     ///
-    /// Guarantee 9: a replica that is replaced or moved away loses its copies. A recovery has no such excuse.
+    /// A replica that is replaced or moved away is left to [`crate::last_copies`], unless a recovery has removed it.
     fn keeper(&self, (id, _, term): BatchId, batch: &Batch, agreement: &Agreement) -> Option<ReplicaId> {
         // Guarantee 8: a copy that was only in memory or in an unfinished repair may reach a log after the loss.
         if batch.is_given_up {
@@ -78,7 +78,7 @@ impl Copies {
         let is_available = |replica| is_placed(replica) && !self.abandoned.contains(&replica);
         let needs_proof = || {
             agreement.has_leader_after(id, term)
-                && self.holes.precedes_loss((id, batch.index, term), is_available)
+                && self.holes.precedes_loss((id, batch.index, term, false), is_available)
         };
         batch
             .holders

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker::log::Kind;
 
 use crate::faults::stored_log::IntactFrame;
 
-pub(super) type EntryId = (PartitionId, Index, Term);
+/// The last field tells a loss entry from the entry that it has replaced, whose term it may have.
+type EntryId = (PartitionId, Index, Term, bool);
 
 /// Every intact copy that a scan of the disks has found.
 pub(super) type Scan = BTreeSet<(EntryId, ReplicaId)>;
@@ -29,7 +31,8 @@ impl Holes {
     pub(super) fn note_scan(&mut self, frames: &[(PartitionId, ReplicaId, IntactFrame)]) {
         self.last_scan.clear();
         for (id, replica, frame) in frames {
-            self.last_scan.insert(((*id, frame.header.index, frame.header.term), *replica));
+            let header = &frame.header;
+            self.last_scan.insert(((*id, header.index, header.term, header.kind == Kind::Loss), *replica));
         }
 
         for (key, _) in &self.last_scan {
@@ -57,9 +60,10 @@ impl Holes {
 
     /// Whether a replica has a hole that includes this entry, and continues up to a later one that no available replica has.
     pub(super) fn precedes_loss(&self, key: EntryId, is_available: impl Fn(ReplicaId) -> bool) -> bool {
-        let (id, index, _) = key;
+        let (id, index, _, _) = key;
         let damaged_at = |index: Index, replica: &ReplicaId| {
-            let mut versions = self.entries.range((id, index, Term(0))..=(id, index, Term(u64::MAX)));
+            let mut versions =
+                self.entries.range((id, index, Term(0), false)..=(id, index, Term(u64::MAX), true));
             versions.find(|(_, entry)| entry.damaged.contains(replica)).map(|(_, entry)| entry)
         };
         let is_lost = |entry: &Entry| !entry.holders.iter().any(|holder| is_available(*holder));
@@ -71,7 +75,7 @@ impl Holes {
 
 #[test]
 fn only_the_entries_in_the_same_hole_precede_a_loss() {
-    let key = |index| (crate::world::partition_id(0), Index(index), Term(1));
+    let key = |index| (crate::world::partition_id(0), Index(index), Term(1), false);
     let [damaged, lagging] = [1, 2].map(ReplicaId);
     let mut holes = Holes::default();
     let before = (1..=6).map(|index| (key(index), damaged)).collect();
