@@ -49,7 +49,7 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use losses::PartitionLosses;
+pub use losses::{HiddenTransaction, PartitionLosses};
 pub use move_rate::NodeMoveRate;
 pub use nodes::{Demotion, NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};

@@ -39,9 +39,9 @@ pub mod transactions {
 pub mod cluster {
     pub use crate::admin::{
         BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, ClusterState,
-        Demotion, FormatLevel, NodeDetails, NodeMoveRate, NodeScrub, NodeState, PartitionLosses,
-        PartitionPlacement, PinScope, Problem, ProblemReport, Recovery, RecoveryDetails, RecoveryPlan,
-        Removal, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
+        Demotion, FormatLevel, HiddenTransaction, NodeDetails, NodeMoveRate, NodeScrub, NodeState,
+        PartitionLosses, PartitionPlacement, PinScope, Problem, ProblemReport, Recovery, RecoveryDetails,
+        RecoveryPlan, Removal, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
     };
     pub use crate::topic::{BrokerDescription, ClusterDescription};
 }

@@ -173,7 +173,10 @@ pub use admin::{
 #[doc(hidden)]
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 #[doc(hidden)]
-pub use admin::{Discarded, ExportedBatches, FormatLevel, PartitionLosses, PartitionStorage, TopicExport};
+pub use admin::{
+    Discarded, ExportedBatches, FormatLevel, HiddenTransaction, PartitionLosses, PartitionStorage,
+    TopicExport,
+};
 #[doc(hidden)]
 pub use admin::{PartitionSize, TopicGroups, TopicSize};
 #[doc(hidden)]

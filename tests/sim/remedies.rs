@@ -10,7 +10,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use caudal_broker::ids::{Index, Offset, PartitionId};
-use caudal_broker::log::{Fs, OpenMode, paths};
+use caudal_broker::log::{Acceptance, Fs, OffsetRange, OpenMode, paths};
 use caudal_broker::node::{Call, Input, Reply};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::shard::ShardInput;
@@ -387,9 +387,19 @@ impl World {
             }
         }
         self.agreement.acknowledged.accept_loss(id, &lost);
-        let change = accepted_losses::change(topic, id.partition, &lost, Offset(0));
+        let change = accepted_losses::change(topic, id.partition, &self.acceptance(id, lost), Offset(0));
         self.ask_control(Waiting::Other, Request::Annotate(Box::new(change)));
         self.coverage.counts.add("accepted losses", 1);
+    }
+
+    /// The acceptance of these offsets, with what the running replicas decide about transactions.
+    pub(crate) fn acceptance(&self, id: PartitionId, ranges: Vec<OffsetRange>) -> Acceptance {
+        let mut decisions = Vec::new();
+        for view in self.hosts.iter().filter_map(|host| host.broker.as_ref()?.views.get(&id)) {
+            let end = view.published.as_ref().map(|published| published.high_watermark).unwrap_or_default();
+            decisions.extend(view.reader.affected_transactions(id, end).unwrap_or_default());
+        }
+        Acceptance { ranges, decisions: decisions.into() }
     }
 
     /// The last step of a recovery, once all brokers are back.

@@ -45,6 +45,7 @@ mod leftovers;
 mod links;
 mod load_balancer;
 mod losses;
+mod lost_transactions;
 mod memory;
 mod migrate;
 mod missing_segments;

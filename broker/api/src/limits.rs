@@ -297,6 +297,9 @@ pub const GROUP_PLACES_PER_CALL: usize = 250;
 /// How long a list or a description waits for another broker; after that the response says what is missing.
 pub const QUERY_MS: u64 = 3_000;
 
+/// The same for a replica's losses: it reads the segments around them. An acceptance waits twice, within a client's 30 s.
+pub const LOSSES_QUERY_MS: u64 = 10_000;
+
 /// Partitions whose log ends are cached for commits, at 32 bytes each. Those of further partitions are asked for again.
 pub const GROUP_ENDS_KNOWN_MAX: usize = 200_000;
 

@@ -41,6 +41,11 @@ impl OffsetRange {
     pub fn merge(ranges: &[OffsetRange]) -> Vec<OffsetRange> {
         Damage::of(ranges).ranges
     }
+
+    /// The same without the offsets of `others`.
+    pub fn subtract(ranges: &[OffsetRange], others: &[OffsetRange]) -> Vec<OffsetRange> {
+        Damage::of(ranges).without(&Damage::of(others)).ranges
+    }
 }
 
 /// The damaged offsets of a log, as ascending ranges that do not touch.

@@ -145,6 +145,12 @@ pub const CLEAN_AGE_MS_MIN: i64 = 2000;
 /// How many transactions that span several segments a log remembers the markers of, so that no read loads all their indexes again.
 pub const LONG_TRANSACTIONS_REMEMBERED: usize = 1024;
 
+/// Producer ids from this one on belong to transactional producers, and no others do.
+pub const TRANSACTIONAL_PRODUCER_IDS: i64 = 1 << 62;
+
+/// How far after a loss a log is searched for transactions that began in it. An operator's request waits for these reads.
+pub const LOSS_SEARCH_BYTES: u64 = 256 * 1024 * 1024;
+
 /// Sparse ranges that are kept in memory for one segment, or returned by one search. Beyond it, neighbours are merged.
 pub const SPARSE_RANGES_MAX: usize = 32;
 

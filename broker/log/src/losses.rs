@@ -1,14 +1,15 @@
 //! The records of a log that no replica has any more, and whether an operator has accepted their loss (ADR 85).
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use caudal_broker_base::ids::Offset;
 
 use crate::damage::Damage;
-use crate::{FrameHeader, Log, OffsetRange, Reader, Stretch, footer, paths};
+use crate::{Decision, FrameHeader, Log, OffsetRange, Reader, Stretch, footer, paths};
 
 /// The retained offsets that are lost, except those that an operator has accepted. Both lists are in ascending order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,6 +17,14 @@ pub struct Losses {
     pub current: Vec<OffsetRange>,
     /// Those that release 0.7.0 or an earlier one has given up. They had no way to be accepted.
     pub earlier: Vec<OffsetRange>,
+}
+
+/// What operators have accepted in one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Acceptance {
+    /// In ascending order.
+    pub ranges: Vec<OffsetRange>,
+    pub decisions: Arc<[Decision]>,
 }
 
 /// What one segment records about lost offsets.
@@ -78,6 +87,38 @@ impl Reader {
         Losses { current: unaccepted(&current), earlier: unaccepted(&earlier.without(&current)) }
     }
 
+    /// The lost records whose transactions the next acceptance decides.
+    pub(crate) fn undecided_losses(&self) -> Damage {
+        if !self.is_compacted() {
+            let Losses { current, earlier } = self.losses();
+            return Damage::of(&[current, earlier].concat());
+        }
+
+        let (mut in_segments, others) = self.replaced();
+        in_segments.add(&others);
+        let notes = self.shared().damaged_entries();
+        let held_back = notes.hidden.clone();
+        in_segments.add(&Damage::of(notes.lost()).without(&held_back));
+        drop(notes);
+
+        // Another replica's clean files may have what the segments lack. A loss also counts if it holds back a batch that no
+        // replica can send, even if it has become a gap already.
+        let mut undecided = Damage::default();
+        for lost in self.damaged_and_lost().1 {
+            let next = lost.last.plus(1);
+            undecided.add(&Damage::of(&in_segments.between(lost.first, next)));
+            for batches in held_back.between(lost.first, next) {
+                undecided.add(&Damage::of(in_segments.from(batches.last).as_slice()));
+            }
+        }
+        undecided
+    }
+
+    /// The offsets of a compacted log that neither its segments nor its clean files can serve.
+    pub fn missing_offsets(&self) -> Vec<OffsetRange> {
+        self.shared().missing()
+    }
+
     /// The known damage, except what an operator has accepted. A sole voter keeps its damaged file.
     pub fn unaccepted_damage(&self) -> Vec<OffsetRange> {
         let mut damaged = Damage::of(&self.damage());
@@ -88,7 +129,7 @@ impl Reader {
 
     /// The beginning of `lost`, as far as consumers may skip it. `lost` is the range at which a read has failed for good.
     ///
-    /// A batch whose marker may be lost is never returned. Consumers skip it once the next loss after it is accepted.
+    /// Release 0.8.0 has accepted losses without [decisions](Decision). A batch whose marker may be in such a loss is skipped too.
     pub fn accepted_loss(&self, lost: OffsetRange) -> Option<OffsetRange> {
         let notes = self.shared().damaged_entries();
         let accepted = notes.accepted.from(lost.first)?;
@@ -169,9 +210,12 @@ impl Log {
             || self.shared.damaged_entries().has_losses()
     }
 
-    /// Sets the offsets whose loss an operator has accepted.
-    pub fn set_accepted_losses(&self, ranges: &[OffsetRange]) {
-        self.shared.damaged_entries().accepted = Damage::of(ranges);
+    /// Sets what operators have accepted. The batches that have waited for its decisions no longer count as lost.
+    pub fn set_acceptance(&self, acceptance: &Acceptance) {
+        let mut notes = self.shared.damaged_entries();
+        notes.accepted = Damage::of(&acceptance.ranges);
+        notes.decisions = Arc::clone(&acceptance.decisions);
+        acceptance.decisions.iter().for_each(|decision| notes.release(decision.offsets()));
     }
 
     /// Makes a compacted log ask the other replicas for the records that its loss entries replace, before a read meets them.

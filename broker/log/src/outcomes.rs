@@ -41,7 +41,7 @@ impl Outcomes {
     /// The outcome for a producer's batch at an offset; `None` if a later segment has it.
     pub(super) fn after(&self, producer_id: i64, offset: Offset) -> Option<Outcome> {
         let marker = self.markers.range((producer_id, offset)..=(producer_id, Offset(i64::MAX))).next();
-        let unknown = self.unknown.iter().find(|range| range.first > offset);
+        let unknown = self.unknown.iter().find(|range| range.last > offset);
         match marker {
             Some((&(_, offset), &commit)) if unknown.is_none_or(|range| offset < range.first) => {
                 Some(Outcome::Marker { offset, commit })

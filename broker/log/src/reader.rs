@@ -3,6 +3,7 @@
 //! Consumers get slices of the memory map, and only of bytes below the end that the caller gives. Raft gets copies, and so
 //! do consumers of uncommitted records.
 
+mod affected;
 mod by_offset;
 mod by_term;
 mod by_time;

@@ -47,7 +47,7 @@ impl Script {
         Script { index: FIRST, term: 6, offset: 0 }
     }
 
-    fn entry(&mut self, kind: Kind, count: u32, max_timestamp: i64, payload: Bytes) -> Entry {
+    pub(super) fn entry(&mut self, kind: Kind, count: u32, max_timestamp: i64, payload: Bytes) -> Entry {
         let entry = Entry {
             index: Index(self.index),
             term: Term(self.term),
@@ -132,6 +132,11 @@ pub(super) struct Rig {
 }
 
 impl Rig {
+    /// Accepts a loss as release 0.8.0 does, without decisions about transactions.
+    pub(super) fn accept(&self, ranges: &[crate::OffsetRange]) {
+        self.log.set_acceptance(&crate::Acceptance { ranges: ranges.to_vec(), ..Default::default() });
+    }
+
     /// An empty log.
     pub(super) fn new(config: LogConfig) -> Rig {
         Rig::new_in(&std::env::temp_dir(), config)

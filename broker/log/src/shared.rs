@@ -248,6 +248,11 @@ impl Segments {
         self.sealed.iter().any(|sealed| sealed.losses.is_some())
     }
 
+    /// The offset at which the first segment begins.
+    pub(super) fn first_offset(&self) -> Offset {
+        self.sealed.first().map_or(self.active.base, |sealed| sealed.base).next_offset
+    }
+
     /// The active segment.
     pub(super) fn live(&self) -> View {
         let live = &self.active;

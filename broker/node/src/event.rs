@@ -266,8 +266,8 @@ pub enum LogEvent {
     Irreparable(bool),
     /// Whether a recovery that keeps this log must wait for it.
     FinalRepair(caudal_broker_state::FinalRepair),
-    /// An operator has accepted the loss of records from this offset on. Markers may have been among them.
-    LossAccepted(Offset),
+    /// An operator has accepted the loss of records up to this offset. Markers may have been among them.
+    LossAccepted(Offset, Arc<[caudal_broker_log::Decision]>),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
     Compare,
     /// The result of [`Output::Verify`]: the other replicas have nothing that the log lacks.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
-use caudal_broker_log::OffsetRange;
+use caudal_broker_log::Acceptance;
 use caudal_broker_state::{Catalog, ReplicaReport, TopicConfig};
 
 use caudal_proto::peer;
@@ -23,7 +23,7 @@ pub enum ShardMessage {
         /// The topic's name, for messages.
         topic: Arc<str>,
         /// The lost offsets that an operator has accepted. They concern the log, so the shard takes them from here.
-        accepted_losses: Vec<OffsetRange>,
+        accepted_losses: Acceptance,
     },
     /// The topic was deleted, or the replica here was removed.
     Delete {

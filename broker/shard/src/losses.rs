@@ -1,9 +1,10 @@
 //! Lost records: gives the logs what an operator has accepted, and reports the rest (ADR 85).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
-use caudal_broker_log::{Log, OffsetRange};
+use caudal_broker_log::{Acceptance, Log};
 use caudal_broker_node::{LogEvent, Now, ShardMessage};
 
 use crate::repairs::offsets;
@@ -13,7 +14,7 @@ use crate::{OpenLog, Shard, ShardEffect};
 #[derive(Default)]
 pub(super) struct Losses {
     /// As the catalog has them. They outlast the log, which may be replaced or opened again.
-    accepted: BTreeMap<PartitionId, Vec<OffsetRange>>,
+    accepted: BTreeMap<PartitionId, Acceptance>,
     /// The last reported warning about losses from before the upgrade.
     warnings: BTreeMap<PartitionId, String>,
 }
@@ -33,23 +34,24 @@ impl OpenLog {
 impl Shard {
     /// Called for every message from another shard, before the state machine gets it.
     pub(super) fn note_accepted_losses(&mut self, message: &ShardMessage) {
+        let nothing = Acceptance::default();
         let (partition, accepted) = match message {
-            ShardMessage::Assign { partition, accepted_losses, .. } => (*partition, &accepted_losses[..]),
-            ShardMessage::Delete { partition, .. } => (*partition, &[][..]),
+            ShardMessage::Assign { partition, accepted_losses, .. } => (*partition, accepted_losses),
+            ShardMessage::Delete { partition, .. } => (*partition, &nothing),
             _ => return,
         };
-        if self.losses.accepted.get(&partition).map_or(&[][..], Vec::as_slice) == accepted {
+        if self.losses.accepted.get(&partition).unwrap_or(&nothing) == accepted {
             return;
         }
 
-        if accepted.is_empty() {
+        if *accepted == nothing {
             self.losses.accepted.remove(&partition);
         } else {
-            self.losses.accepted.insert(partition, accepted.to_vec());
+            self.losses.accepted.insert(partition, accepted.clone());
         }
 
         if let Some(open) = self.logs.get(&partition) {
-            open.log.set_accepted_losses(accepted);
+            open.log.set_acceptance(accepted);
             self.tell_damage(partition);
             self.report_earlier_loss(partition);
         }
@@ -59,7 +61,7 @@ impl Shard {
     pub(super) fn restore_losses(&mut self, partition: PartitionId, log: &Log) {
         log.note_kept_damage();
         if let Some(accepted) = self.losses.accepted.get(&partition) {
-            log.set_accepted_losses(accepted);
+            log.set_acceptance(accepted);
         }
 
         // The reports of a replica that this one replaces were removed with it, and its successor may have the same.
@@ -82,8 +84,11 @@ impl Shard {
         for partition in all {
             self.tell_damage(partition);
             self.report_earlier_loss(partition);
-            if let Some(last) = self.losses.accepted.get(&partition).and_then(|ranges| ranges.last()) {
-                self.log_event(now, partition, LogEvent::LossAccepted(last.first));
+            if let Some(accepted) = self.losses.accepted.get(&partition)
+                && let Some(range) = accepted.ranges.last()
+            {
+                let event = LogEvent::LossAccepted(range.last, Arc::clone(&accepted.decisions));
+                self.log_event(now, partition, event);
             }
         }
     }

@@ -26,7 +26,7 @@ use crate::Catalog;
 use crate::limits::{TRANSACTIONAL_ID_BYTES_MAX, TRANSACTIONAL_ID_IDLE_MS, TRANSACTIONS_BYTES_MAX};
 
 /// Producer ids from here on belong to transactional ids. The control partition never reaches them.
-pub const TRANSACTIONAL_PRODUCER_IDS: i64 = 1 << 62;
+pub use crate::limits::TRANSACTIONAL_PRODUCER_IDS;
 
 const BUDGET: SharedBudget = SharedBudget {
     name: "transactional_id_bytes",

@@ -1,11 +1,12 @@
 //! Downloads and verifies blocks, and reads batches from them as the local log would.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_log::limits::{READ_OMITTED_BYTES_MAX, UNINDEXED_GAP_OFFSETS};
-use caudal_broker_log::{Fate, Head, OffsetRange, ReadBatches, ReadLimit, StoredBatch, Visibility};
+use caudal_broker_log::{Decision, Fate, Head, OffsetRange, ReadBatches, ReadLimit, StoredBatch, Visibility};
 
 use crate::limits::CHUNK_BYTES;
 use crate::{Block, Defect, Error, Header, Objects, block};
@@ -50,13 +51,26 @@ pub struct Read {
     end: Offset,
     limit: ReadLimit,
     visibility: Visibility,
+    decisions: Arc<[Decision]>,
     is_full: bool,
 }
 
 impl Read {
     /// The arguments are those of `Reader::read_visible`.
     pub fn new((from, end): (Offset, Offset), limit: ReadLimit, visibility: Visibility) -> Read {
-        Read { out: ReadBatches::empty(from), end, limit, visibility, is_full: false }
+        Read {
+            out: ReadBatches::empty(from),
+            end,
+            limit,
+            visibility,
+            decisions: Arc::default(),
+            is_full: false,
+        }
+    }
+
+    /// The start of a transaction may have been uploaded as committed before its end was lost.
+    pub fn with_decisions(self, decisions: Arc<[Decision]>) -> Read {
+        Read { decisions, ..self }
     }
 
     pub fn is_done(&self) -> bool {
@@ -90,6 +104,8 @@ impl Read {
             return Ok(());
         }
         self.skip_to(header, batch.first())?;
+        let is_hidden = self.decisions.iter().any(|decision| decision.hides(&batch.header));
+        let fate = if is_hidden { Fate::Aborted } else { fate };
         let out = &mut self.out;
         if next > self.end {
             self.is_full = true;

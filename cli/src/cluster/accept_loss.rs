@@ -1,6 +1,6 @@
 //! `caudal cluster accept-loss`.
 
-use caudal_client::PartitionLosses;
+use caudal_client::{HiddenTransaction, PartitionLosses};
 use serde::Serialize;
 
 use super::lost_offsets;
@@ -15,7 +15,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster accept-loss flights:3 --dry-run
   caudal cluster accept-loss flights:3";
 
-const EFFECT: &str = "consumers, queues and backups skip these offsets; a transaction that was open there may be incomplete or missing in this partition";
+const EFFECT: &str = "consumers, queues and backups skip these offsets";
 
 /// Accept the loss of records that no replica has, so that consumers and backups continue after them; no replica is discarded
 #[derive(Debug, clap::Args)]
@@ -41,6 +41,37 @@ struct Document<'a> {
     accepted_before: Vec<RangeDocument>,
     repairing: Vec<RangeDocument>,
     silent_nodes: &'a [i32],
+    hidden_transactions: Vec<TransactionDocument>,
+}
+
+#[derive(Serialize)]
+pub(super) struct TransactionDocument {
+    producer_id: i64,
+    first_offset: i64,
+    last_offset: i64,
+    open: bool,
+}
+
+impl From<&HiddenTransaction> for TransactionDocument {
+    fn from(transaction: &HiddenTransaction) -> TransactionDocument {
+        let HiddenTransaction { producer_id, first_offset, last_offset, open, .. } = *transaction;
+        TransactionDocument { producer_id, first_offset, last_offset, open }
+    }
+}
+
+/// What readers of committed records will miss of one transaction.
+pub(super) fn show_hidden(transaction: &HiddenTransaction) -> String {
+    let HiddenTransaction { producer_id, first_offset, last_offset, open, .. } = *transaction;
+    if open {
+        format!(
+            "the open transaction of producer {producer_id} from offset {first_offset}, which is aborted here"
+        )
+    } else {
+        format!(
+            "the transaction of producer {producer_id} at {}",
+            show_ranges(&[(first_offset, last_offset)])
+        )
+    }
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
@@ -52,8 +83,17 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if accepts {
         if !args.yes {
             // The offsets are part of the question, because `--quiet` hides notes.
-            let question = format!("accept the loss of {} of {topic}:{partition}", show_ranges(&losses.lost));
+            let mut question =
+                format!("accept the loss of {} of {topic}:{partition}", show_ranges(&losses.lost));
+            match losses.hidden_transactions.len() {
+                0 => {}
+                1 => question += " and hide 1 transaction",
+                count => question += &format!(" and hide {count} transactions"),
+            }
             context.note(&format!("effect: {}", effect(&losses)));
+            for transaction in &losses.hidden_transactions {
+                context.note(&format!("hidden: {}", show_hidden(transaction)));
+            }
             confirm(&question, false)?;
         }
         admin.accept_loss(&losses).await?;
@@ -97,6 +137,7 @@ fn show(context: &Context, losses: &PartitionLosses, dry_run: bool) -> Result<()
             accepted_before: documents(&losses.accepted),
             repairing: documents(&losses.repairing),
             silent_nodes: &losses.silent_nodes,
+            hidden_transactions: losses.hidden_transactions.iter().map(Into::into).collect(),
         });
     }
 
@@ -106,6 +147,9 @@ fn show(context: &Context, losses: &PartitionLosses, dry_run: bool) -> Result<()
     } else {
         table.row(["lost".to_owned(), show_ranges(&losses.lost)]);
         table.row(["effect".to_owned(), effect(losses).to_owned()]);
+        for transaction in &losses.hidden_transactions {
+            table.row(["hidden".to_owned(), show_hidden(transaction)]);
+        }
     }
     for (name, ranges) in [("accepted before", &losses.accepted), ("being repaired", &losses.repairing)] {
         if !ranges.is_empty() {

@@ -1,8 +1,9 @@
 //! `caudal cluster recover` for a compacted partition that has a leader, and offsets that no replica has.
 
-use caudal_client::{Admin, Error, ErrorKind};
+use caudal_client::{Admin, Error, ErrorKind, HiddenTransaction};
 use serde::Serialize;
 
+use super::accept_loss::{TransactionDocument, show_hidden};
 use super::recover::{Args, RangeDocument, show_ranges};
 use super::topic_partition::TopicPartition;
 use crate::confirm::confirm;
@@ -18,6 +19,7 @@ struct Document<'a> {
     partition: i32,
     dry_run: bool,
     skipped: Vec<RangeDocument>,
+    hidden_transactions: Vec<TransactionDocument>,
 }
 
 /// `intact` is the reason why an ordinary recovery was rejected. The command fails with it if no offsets are lost.
@@ -35,9 +37,14 @@ pub(super) async fn run(
         Err(error) if error.kind() == ErrorKind::Invalid => return Err(error.into()),
         _ => return Err(intact.into()),
     };
+    let hidden = match admin.partition_losses(topic, *partition).await {
+        Ok(losses) => losses.hidden_transactions,
+        Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
     if !args.dry_run {
         if !args.yes {
-            facts(&lost).iter().for_each(|(name, text)| context.note(&format!("{name}: {text}")));
+            facts(&lost, &hidden).iter().for_each(|(name, text)| context.note(&format!("{name}: {text}")));
         }
         confirm(&format!("recover {topic}:{partition} and accept the data loss"), args.yes)?;
         lost = admin.skip_lost_offsets(topic, *partition, false).await?;
@@ -52,10 +59,11 @@ pub(super) async fn run(
             partition: *partition,
             dry_run: args.dry_run,
             skipped,
+            hidden_transactions: hidden.iter().map(Into::into).collect(),
         });
     }
     let mut table = Table::facts();
-    facts(&lost).into_iter().for_each(|(name, text)| table.row([name.to_owned(), text]));
+    facts(&lost, &hidden).into_iter().for_each(|(name, text)| table.row([name.to_owned(), text]));
     context.print_table(&table)?;
     if !args.dry_run {
         context.note("recovered; consumers skip these offsets, and cleaning continues");
@@ -63,6 +71,9 @@ pub(super) async fn run(
     Ok(())
 }
 
-fn facts(lost: &[(i64, i64)]) -> [(&'static str, String); 2] {
-    [("lost", format!("{}, which no replica has", show_ranges(lost))), ("effect", EFFECT.to_owned())]
+fn facts(lost: &[(i64, i64)], hidden: &[HiddenTransaction]) -> Vec<(&'static str, String)> {
+    let mut facts =
+        vec![("lost", format!("{}, which no replica has", show_ranges(lost))), ("effect", EFFECT.to_owned())];
+    facts.extend(hidden.iter().map(|transaction| ("hidden", show_hidden(transaction))));
+    facts
 }

@@ -28,6 +28,23 @@ pub struct PartitionLosses {
     pub compacted: bool,
     /// The brokers whose replicas could not be asked.
     pub silent_nodes: Vec<i32>,
+    /// The transactions that an acceptance hides from readers of committed records, by first offset. Brokers of release 0.8.0
+    /// list none.
+    pub hidden_transactions: Vec<HiddenTransaction>,
+}
+
+/// The part of a transaction in one partition, of which a batch or the marker may be lost.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HiddenTransaction {
+    /// Its producer.
+    pub producer_id: i64,
+    /// The offset of its first remaining record.
+    pub first_offset: i64,
+    /// The offset of its marker. If that is lost or not written yet, the last offset that was examined for it.
+    pub last_offset: i64,
+    /// Whether no marker has been found yet. The acceptance then aborts it in this partition.
+    pub open: bool,
 }
 
 impl Admin {
@@ -48,11 +65,13 @@ impl Admin {
             repairing: pairs(&response.repairing),
             compacted: response.compacted,
             silent_nodes: response.silent_node_ids,
+            hidden_transactions: hidden(&response.transactions),
         })
     }
 
     /// Accepts the loss of the offsets in [`PartitionLosses::lost`], and of no others. Kafka consumers, queues and backups then
-    /// continue after them, while this SDK's consumers still get `Damaged` with the range. No replica is discarded.
+    /// continue after them, while this SDK's consumers still get `Damaged` with the range. No replica is discarded. Readers of
+    /// committed records skip all of each transaction in [`PartitionLosses::hidden_transactions`], and get the others in full.
     ///
     /// In a compacted partition the offsets become an ordinary gap, as with [`Admin::skip_lost_offsets`].
     ///
@@ -74,4 +93,16 @@ impl Admin {
 
 fn pairs(ranges: &[wire::OffsetRange]) -> Vec<(i64, i64)> {
     ranges.iter().map(|range| (range.first_offset, range.last_offset)).collect()
+}
+
+/// Several replicas may describe the same transaction.
+fn hidden(transactions: &[wire::AffectedTransaction]) -> Vec<HiddenTransaction> {
+    let mut hidden = Vec::new();
+    for transaction in transactions.iter().filter(|transaction| transaction.hidden) {
+        let wire::AffectedTransaction { producer_id, first_offset, last_offset, open, .. } = *transaction;
+        hidden.push(HiddenTransaction { producer_id, first_offset, last_offset, open });
+    }
+    hidden.sort_by_key(|transaction| (transaction.first_offset, transaction.open));
+    hidden.dedup_by_key(|transaction| transaction.first_offset);
+    hidden
 }

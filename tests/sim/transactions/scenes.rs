@@ -1,6 +1,7 @@
 //! Scenes on three brokers whose network and disks work unless the scene says otherwise. Both coordinators are on one broker, and
 //! the partition's leader is on another, so that their messages cross the network.
 
+mod losses;
 mod markers;
 mod producers;
 mod storage;

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{Offset, PartitionId, TopicId};
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{Losses, OffsetRange};
+use caudal_broker_log::{Acceptance, Losses, OffsetRange};
 use caudal_broker_state::{Topic, accepted_losses};
 use caudal_proto::{methods, v1};
+use futures_util::future::join_all;
 
+use super::lost_transactions;
 use crate::errors::{Failed, check_count, invalid};
-use crate::limits::ITEMS_PER_REQUEST_MAX;
+use crate::limits::{ITEMS_PER_REQUEST_MAX, LOSSES_QUERY_MS};
 use crate::topics::locate;
 use crate::{Boxed, RequestContext};
 
@@ -29,7 +31,7 @@ impl RequestContext {
             self.on_cluster()?;
             let (topic, id) = self.named_partition(&request.topic, request.partition)?;
             if request.own {
-                return Ok(here(self, &topic, id).ok_or(Refusal::LeaderNotReady)?);
+                return Ok(here(self, &topic, id).await.ok_or(Refusal::LeaderNotReady)?);
             }
             everywhere(self, &topic, id).await
         })
@@ -72,7 +74,8 @@ impl RequestContext {
             }
 
             if !ranges.is_empty() {
-                record(self, &topic, id, ranges, log_start).await?;
+                let decisions = lost_transactions::from_wire(&found.transactions).into();
+                record(self, &topic, id, Acceptance { ranges, decisions }, log_start).await?;
             }
             Ok(v1::AcceptLossResponse {})
         })
@@ -86,12 +89,19 @@ impl RequestContext {
     }
 }
 
-/// What the replica on this broker knows; `None` if there is none, or its log is not open.
-fn here(context: &RequestContext, topic: &Topic, id: PartitionId) -> Option<v1::DescribeLossesResponse> {
-    let reader = context.views.partition(id)?.reader()?;
+/// What the replica on this broker knows; `None` if there is none, or its log cannot be read.
+async fn here(
+    context: &RequestContext,
+    topic: &Topic,
+    id: PartitionId,
+) -> Option<v1::DescribeLossesResponse> {
+    let view = context.views.partition(id)?;
+    let reader = view.reader()?;
+    // In this order, so that no loss is listed without its transactions.
     let Losses { current, earlier } = reader.losses();
+    let decisions = lost_transactions::search(context, &view, id).await.ok()?;
     let log_start = reader.log_start();
-    let mut damaged = reader.unaccepted_damage();
+    let mut damaged = OffsetRange::subtract(&reader.unaccepted_damage(), &reader.held_back_by(&decisions));
     damaged.retain(|range| range.last >= log_start);
     Some(v1::DescribeLossesResponse {
         topic_id: locate::topic_id(id.topic),
@@ -101,6 +111,7 @@ fn here(context: &RequestContext, topic: &Topic, id: PartitionId) -> Option<v1::
         compacted: topic.config.compacts || reader.is_compacted(),
         silent_node_ids: Vec::new(),
         log_start: log_start.0,
+        transactions: lost_transactions::to_wire(&decisions),
     })
 }
 
@@ -119,9 +130,11 @@ async fn everywhere(
 
     let mut lost = Vec::new();
     let mut repairing = Vec::new();
+    let mut decisions = Vec::new();
     for replica in &replicas {
         lost.extend(from_wire(&replica.lost));
         repairing.extend(from_wire(&replica.repairing));
+        decisions.extend(lost_transactions::from_wire(&replica.transactions));
     }
 
     let compacted = replicas.iter().any(|replica| replica.compacted);
@@ -132,8 +145,8 @@ async fn everywhere(
 
     let lost = OffsetRange::merge(&lost);
     repairing.retain(|range| !covers(&lost, range));
-    let mut accepted = accepted_losses::of(topic, id.partition);
-    accepted.retain(|range| range.last.0 >= log_start);
+    let mut accepted = accepted_losses::of(topic, id.partition).ranges;
+    accepted.retain(|range| range.last.0 >= log_start && !compacted);
     Ok(v1::DescribeLossesResponse {
         topic_id: locate::topic_id(id.topic),
         lost: to_wire(&lost),
@@ -142,25 +155,20 @@ async fn everywhere(
         compacted,
         silent_node_ids,
         log_start,
+        transactions: lost_transactions::to_wire(&decisions),
     })
 }
 
 /// The responses of the replicas, and the brokers of those that give none.
-async fn query_replicas(
+pub(super) async fn query_replicas(
     broker: &RequestContext,
     topic: &Topic,
     id: PartitionId,
 ) -> (Vec<v1::DescribeLossesResponse>, Vec<i32>) {
     let placement = &topic.partitions[id.partition as usize];
-    let request =
-        v1::DescribeLossesRequest { topic: topic.name.to_string(), partition: id.partition, own: true };
-    let others =
-        broker.query_others(methods::DESCRIBE_LOSSES, &request, |it| placement.replica_on(it.id).is_some());
-    let mut responses: Vec<_> =
-        others.await.into_iter().map(|(node, result)| (node.0, result.ok())).collect();
-    if placement.all().any(|(node, _)| node.0 == broker.node()) {
-        responses.push((broker.node(), here(broker, topic, id)));
-    }
+    let query =
+        |(node, _)| async move { (node, query_replica(broker, node, &topic.name, id.partition).await) };
+    let mut responses = join_all(placement.all().map(query)).await;
     responses.sort_by_key(|(node, _)| *node);
 
     let mut replicas = Vec::new();
@@ -169,10 +177,24 @@ async fn query_replicas(
         // Another broker may know another topic of this name.
         match response.filter(|response| response.topic_id == locate::topic_id(id.topic)) {
             Some(response) => replicas.push(response),
-            None => silent.push(node),
+            None => silent.push(node.0),
         }
     }
     (replicas, silent)
+}
+
+/// What the replica on one broker knows; `None` if it does not respond.
+pub(super) async fn query_replica(
+    broker: &RequestContext,
+    node: NodeId,
+    topic: &str,
+    partition: i32,
+) -> Option<v1::DescribeLossesResponse> {
+    let request = v1::DescribeLossesRequest { topic: topic.to_owned(), partition, own: true };
+    if node.0 == broker.node() {
+        return broker.describe_losses(request).await.ok();
+    }
+    broker.query_within(LOSSES_QUERY_MS, node, methods::DESCRIBE_LOSSES, request).await.ok()
 }
 
 /// Adds the ranges to the topic's annotation, and to the audit trail.
@@ -180,30 +202,30 @@ async fn record(
     context: &RequestContext,
     topic: &Topic,
     id: PartitionId,
-    ranges: Vec<OffsetRange>,
+    added: Acceptance,
     log_start: Offset,
 ) -> Result<(), Failed> {
     let shown: Vec<String> =
-        ranges.iter().map(|range| format!("{} to {}", range.first, range.last)).collect();
+        added.ranges.iter().map(|range| format!("{} to {}", range.first, range.last)).collect();
     let change =
         format!("accepted the loss of offsets {} of {}:{}", shown.join(", "), topic.name, id.partition);
     let topic = topic.clone();
     let recording = context.audited(|context| async move {
-        let result = annotate(&context.as_broker(), topic, id.partition, &ranges, log_start).await;
+        let result = annotate(&context.as_broker(), topic, id.partition, &added, log_start).await;
         Ok((result.is_ok().then_some(change), result))
     });
     recording.await?
 }
 
-async fn annotate(
+pub(super) async fn annotate(
     broker: &RequestContext,
     mut topic: Topic,
     partition: i32,
-    ranges: &[OffsetRange],
+    added: &Acceptance,
     log_start: Offset,
 ) -> Result<(), Failed> {
     for _ in 0..ATTEMPTS {
-        let change = accepted_losses::change(&topic, partition, ranges, log_start);
+        let change = accepted_losses::change(&topic, partition, added, log_start);
         let request = v1::AnnotateTopicRequest {
             name: change.name,
             topic_id: locate::topic_id(change.id),

@@ -8,6 +8,8 @@ use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_proto::{methods, v1};
 use tokio::time::{sleep, timeout};
 
+use super::losses::to_wire;
+use super::lost_transactions;
 use crate::RequestContext;
 use crate::errors::{Failed, invalid};
 use crate::limits::{SKIP_LOST_CHECK_MS, SKIP_LOST_WAIT_MS};
@@ -35,24 +37,52 @@ impl RequestContext {
         }
         let view = locate::view(views, id)?;
         let place = view.place();
+        let lost = self.shards.with(allowed).skip_lost(id, true).await?;
+        if lost.is_empty() {
+            return Ok(v1::SkipLostOffsetsResponse::default());
+        }
+        let (shown, held_back) = lost_transactions::separate_intact(self, &view, id, lost).await?;
+        if validate_only {
+            return Ok(v1::SkipLostOffsetsResponse { skipped: to_wire(&shown) });
+        }
+
+        // The cleaner must know the decisions before it passes the gap, and the intact batches must not become part of it.
+        lost_transactions::decide(self, &topic, id, &shown).await?;
+        let released = async {
+            loop {
+                match self.shards.with(allowed).skip_lost(id, true).await {
+                    Ok(lost) if !overlap(&lost, &held_back) => return Ok(()),
+                    // The replicas may still have been asked for one of those batches.
+                    Ok(_) | Err(Refusal::InvalidArgument { .. }) => {}
+                    Err(refusal) => return Err(refusal),
+                }
+                sleep(Duration::from_millis(SKIP_LOST_CHECK_MS)).await;
+            }
+        };
+        timeout(Duration::from_millis(SKIP_LOST_WAIT_MS), released)
+            .await
+            .unwrap_or(Err(Refusal::UnknownOutcome))?;
+
         let skipping = self.audited(|context| async move {
-            let lost = context.shards.with(allowed).skip_lost(id, validate_only).await?;
+            let lost = context.shards.with(allowed).skip_lost(id, false).await?;
             let ranges = lost.iter().map(|range| format!("{} to {}", range.first, range.last));
-            let change = (!validate_only && !lost.is_empty()).then(|| {
+            let change = (!lost.is_empty()).then(|| {
                 let ranges = ranges.collect::<Vec<_>>().join(", ");
                 format!("recovered {place}, accepting the loss of records at offsets {ranges}")
             });
             Ok((change, lost))
         });
         let lost = skipping.await?;
-        if !validate_only {
-            let waiting = timeout(Duration::from_millis(SKIP_LOST_WAIT_MS), until_skipped(&view, &lost));
-            waiting.await.unwrap_or(Err(Refusal::UnknownOutcome))?;
-        }
-        let range =
-            |range: &OffsetRange| v1::OffsetRange { first_offset: range.first.0, last_offset: range.last.0 };
-        Ok(v1::SkipLostOffsetsResponse { skipped: lost.iter().map(range).collect() })
+        let waiting = timeout(Duration::from_millis(SKIP_LOST_WAIT_MS), until_skipped(&view, &lost));
+        waiting.await.unwrap_or(Err(Refusal::UnknownOutcome))?;
+        Ok(v1::SkipLostOffsetsResponse { skipped: to_wire(&lost) })
     }
+}
+
+fn overlap(ranges: &[OffsetRange], others: &[OffsetRange]) -> bool {
+    ranges
+        .iter()
+        .any(|range| others.iter().any(|other| other.first <= range.last && range.first <= other.last))
 }
 
 /// Waits until none of these ranges is lost on this replica.
@@ -60,9 +90,7 @@ async fn until_skipped(view: &PartitionView, ranges: &[OffsetRange]) -> Result<(
     loop {
         let reader = view.reader().filter(|_| !view.is_gone()).ok_or(Refusal::UnknownOutcome)?;
         let (_, lost) = reader.damaged_and_lost();
-        let is_lost =
-            |range: &OffsetRange| lost.iter().any(|it| it.first <= range.last && range.first <= it.last);
-        if !ranges.iter().any(is_lost) {
+        if !overlap(ranges, &lost) {
             return Ok(());
         }
         sleep(Duration::from_millis(SKIP_LOST_CHECK_MS)).await;

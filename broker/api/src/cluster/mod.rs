@@ -8,6 +8,7 @@ mod describe;
 mod levels;
 mod losses;
 mod lost_offsets;
+mod lost_transactions;
 pub(crate) mod members;
 mod move_rate;
 mod moves;

@@ -94,12 +94,7 @@ async fn unreadable_on(
     partition: i32,
 ) -> Option<Vec<OffsetRange>> {
     let mut ranges = describe_on(context, node, topic, partition).await?.damaged;
-    let request = v1::DescribeLossesRequest { topic: topic.to_owned(), partition, own: true };
-    let losses = if Some(node) == context.views.node() {
-        context.as_broker().describe_losses(request).await
-    } else {
-        context.as_broker().query(node, methods::DESCRIBE_LOSSES, request).await
-    };
+    let losses = super::losses::query_replica(&context.as_broker(), node, topic, partition).await;
     // Release 0.7.0 does not have this method, and gives up nothing for a recovery.
     ranges.extend(losses.map(|losses| losses.lost).unwrap_or_default());
     Some(OffsetRange::merge(&from_wire(&ranges)))

@@ -93,8 +93,19 @@ impl RequestContext {
         method: Method<Q, R>,
         request: Q,
     ) -> Result<R, Failed> {
+        self.query_within(QUERY_MS, node, method, request).await
+    }
+
+    /// As [`RequestContext::query`], for a response that takes longer.
+    pub(crate) async fn query_within<Q: Message + 'static, R: Message + Default>(
+        &self,
+        wait_ms: u64,
+        node: NodeId,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Failed> {
         let calling = outages::unless(|| self.is_dead(node), self.call_broker(node, method, request));
-        let response = timeout(Duration::from_millis(QUERY_MS), calling).await;
+        let response = timeout(Duration::from_millis(wait_ms), calling).await;
         response.ok().flatten().unwrap_or(Err(Refusal::TimedOut.into()))
     }
 

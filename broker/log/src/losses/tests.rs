@@ -10,12 +10,12 @@ use crate::frame::NEEDS_ACCEPTANCE;
 use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
 use crate::{Entry, Kind, LogConfig, Progress, ReadError, ReadLimit, Visibility};
 
-fn range(first: i64, last: i64) -> OffsetRange {
+pub(crate) fn range(first: i64, last: i64) -> OffsetRange {
     OffsetRange { first: Offset(first), last: Offset(last) }
 }
 
 /// The loss entry that replaces an entry. Release 0.7.0 writes no flag.
-fn replaced(entry: &Entry, flag: i64) -> Entry {
+pub(crate) fn replaced(entry: &Entry, flag: i64) -> Entry {
     Entry {
         kind: Kind::Loss,
         base_offset: entry.next_offset(),
@@ -27,7 +27,7 @@ fn replaced(entry: &Entry, flag: i64) -> Entry {
 }
 
 /// The first offsets of the batches that a consumer receives, and the offset at which it stops.
-fn consume(rig: &Rig, visibility: Visibility) -> (Vec<i64>, i64) {
+pub(crate) fn consume(rig: &Rig, visibility: Visibility) -> (Vec<i64>, i64) {
     let reader = rig.log.reader();
     let end = reader.written_end();
     let mut received = Vec::new();
@@ -130,11 +130,11 @@ fn an_acceptance_covers_only_its_own_offsets() {
     rig.mark();
     assert_eq!(rig.log.reader().losses().current, [range(3, 8), range(12, 14)]);
 
-    rig.log.set_accepted_losses(&[range(3, 4)]);
+    rig.accept(&[range(3, 4)]);
     assert_eq!(rig.log.reader().losses().current, [range(5, 8), range(12, 14)]);
     assert_eq!(consume(&rig, Visibility::ALL), (vec![0], 5));
 
-    rig.log.set_accepted_losses(&[range(3, 8), range(12, 14)]);
+    rig.accept(&[range(3, 8), range(12, 14)]);
     assert_eq!(rig.log.reader().losses(), Losses::default());
     assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 9, 15], 18));
 }
@@ -159,10 +159,10 @@ fn an_accepted_loss_of_a_marker_does_not_let_the_next_commit_expose_its_batch() 
         assert_eq!(rig.log.reader().losses().current, [range(1, 1), range(5, 7)]);
         assert_eq!(rig.log.reader().losses().earlier, [], "the hidden batch is no loss of its own");
 
-        rig.log.set_accepted_losses(&[range(5, 7)]);
+        rig.accept(&[range(5, 7)]);
         assert_eq!(consume(&rig, Visibility::COMMITTED_RECORDS), (vec![], 0), "another loss hides it");
 
-        rig.log.set_accepted_losses(&[range(1, 1), range(5, 7)]);
+        rig.accept(&[range(1, 1), range(5, 7)]);
         assert_eq!(consume(&rig, Visibility::COMMITTED_RECORDS), (vec![2, 8], 10));
         assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 2, 8, 9], 10));
     }
@@ -249,7 +249,7 @@ fn a_restored_segment_is_readable_although_the_one_before_it_stays_damaged() {
         examine_damage(&mut rig);
         assert_eq!(rig.log.reader().losses().current, [range(6, 8)]);
 
-        rig.log.set_accepted_losses(&[range(6, 8)]);
+        rig.accept(&[range(6, 8)]);
         assert_eq!(consume(&rig, Visibility::ALL), (vec![0, 3, 9, 12, 15, 18, 21], 24));
     }
 }
@@ -263,7 +263,7 @@ fn losses_in_the_remote_store_are_reported_once_a_read_has_met_them() {
     assert_eq!(reader.losses(), Losses { current: vec![], earlier: vec![range(5, 7)] });
     assert_eq!(reader.accepted_loss(range(2, 2)), None);
 
-    rig.log.set_accepted_losses(&[range(5, 7)]);
+    rig.accept(&[range(5, 7)]);
     assert_eq!(reader.accepted_loss(range(2, 2)), Some(range(2, 2)));
     assert_eq!(reader.accepted_loss(range(3, 3)), None, "no marker hides it");
 }

@@ -85,6 +85,7 @@ impl Reader {
             }
             batches => batches?,
         };
+        let decisions = self.decisions();
         for batch in batches {
             let batch = match batch {
                 Ok(batch) => batch,
@@ -95,6 +96,10 @@ impl Reader {
             if batch.next() > request.end {
                 out.next_offset = out.next_offset.max(batch.first().min(request.end));
                 return Ok(false);
+            }
+            // The cleaner may have passed the start of a transaction before its end was damaged.
+            if request.visibility.committed_only && decisions.iter().any(|it| it.hides(&batch.header)) {
+                continue;
             }
             if !request.limit.allows(out, batch.bytes.len()) || out.overlaps(batch.first()) {
                 return Ok(false);

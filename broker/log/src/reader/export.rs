@@ -37,7 +37,7 @@ pub struct Exported {
 impl Reader {
     /// Reads about `max_bytes` of batches, including markers and aborted ones. `end` must be committed and stable. With
     /// `accepts_loss`, damaged records that no replica has count as lost; otherwise only those that the log records as lost.
-    /// It then also stops before a loss that an operator has yet to accept, so that the log keeps the evidence.
+    /// It stops before a loss that an operator has yet to accept, so that the log keeps the evidence.
     ///
     /// # Errors
     /// As [`Reader::read`]. `Damaged` means that the first batch, or its marker, may still be repaired.
@@ -106,11 +106,15 @@ impl Reader {
 
     fn fate(&self, batch: &StoredBatch, from: Offset, accepts_loss: bool) -> Result<Fate, ReadError> {
         let is_clean = |offset| matches!(self.shared.clean.layout().source(offset), Source::File(_));
+        let decisions = self.decisions();
+        if decisions.iter().any(|decision| decision.hides(&batch.header)) {
+            return Ok(Fate::Aborted);
+        }
         if !batch.header.is_transactional() || batch.header.is_control() || is_clean(batch.first().max(from))
         {
             return Ok(Fate::Committed);
         }
-        let outcome = || self.outcome(batch.header.producer_id, batch.first());
+        let outcome = || self.decided_outcome(&decisions, &batch.header);
         match outcome()? {
             Some(Outcome::Marker { commit, .. }) => Ok(if commit { Fate::Committed } else { Fate::Aborted }),
             unknown @ Some(Outcome::Unknown(range @ OffsetRange { first, last })) => {
@@ -129,7 +133,7 @@ impl Reader {
     /// Whether no repair will restore an unreadable offset. One that a *loss* entry covers is not marked as damaged.
     /// Neither is one that has just been repaired, so the caller must look again afterwards.
     fn is_final_loss(&self, range: OffsetRange, accepts_loss: bool) -> bool {
-        if accepts_loss && self.awaits_acceptance(range) {
+        if self.awaits_acceptance(range) {
             return false;
         }
         let offset = range.first;

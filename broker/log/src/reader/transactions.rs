@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use caudal_broker_base::ids::Offset;
 use caudal_proto::batch::Header;
 
@@ -10,7 +12,7 @@ use super::{ReadError, Reader};
 use crate::clean::Source;
 use crate::limits::LONG_TRANSACTIONS_REMEMBERED;
 use crate::outcomes::Outcome;
-use crate::{FrameHeader, OffsetRange};
+use crate::{Decision, FrameHeader, OffsetRange};
 
 /// The position of the byte with the transactional and control attributes in a batch, and their bits.
 const ATTRIBUTES: (usize, u8) = (22, 0x30);
@@ -65,25 +67,28 @@ impl Reader {
                 Verdict::Return
             });
         }
-        Ok(match self.outcome(header.producer_id, frame.base_offset)? {
+        let decisions = self.decisions();
+        Ok(match self.decided_outcome(&decisions, &header)? {
             Some(Outcome::Marker { commit: true, .. }) => Verdict::Return,
             Some(Outcome::Marker { commit: false, .. }) => Verdict::Skip,
             Some(Outcome::Unknown(range)) if self.may_be_repaired(range) => Verdict::Damaged(range),
             // The repair has just finished.
-            unknown @ Some(_) if self.outcome(header.producer_id, frame.base_offset)? != unknown => {
-                Verdict::Stop
-            }
-            Some(Outcome::Unknown(_)) => Verdict::Damaged(self.hide(frame)),
+            unknown @ Some(_) if self.decided_outcome(&decisions, &header)? != unknown => Verdict::Stop,
+            Some(Outcome::Unknown(_)) => self.hold_back(frame, &decisions),
             None => Verdict::Stop,
         })
     }
 
-    /// Marks a batch as lost, because its marker may be.
-    fn hide(&self, frame: &FrameHeader) -> OffsetRange {
-        // First, so that the batch never looks like a loss of its own.
+    /// Marks a batch as lost, because its marker may be, unless an acceptance has just replaced the `decisions`.
+    fn hold_back(&self, frame: &FrameHeader, decisions: &Arc<[Decision]>) -> Verdict {
+        let mut notes = self.shared.damaged_entries();
+        if notes.decisions != *decisions {
+            return Verdict::Stop;
+        }
         let offsets = OffsetRange { first: frame.base_offset, last: Offset(frame.next_offset().0 - 1) };
-        self.shared.damaged_entries().hidden.mark(offsets);
-        self.lose(frame.base_offset, frame.next_offset())
+        notes.hidden.mark(offsets);
+        notes.lose_all([offsets]);
+        Verdict::Damaged(offsets)
     }
 
     /// If not, a batch whose marker may lie in `unknown` is lost too.

@@ -172,6 +172,15 @@ impl<'a> Walk<'a> {
         Ok(payload)
     }
 
+    /// As [`Walk::payload`], whether it is intact or not; empty if the disk cannot read it.
+    pub(super) fn unverified_payload(&mut self, header: &FrameHeader, position: u64) -> Bytes {
+        let start = position + FRAME_HEADER_BYTES as u64;
+        match self.populate(start, u64::from(header.payload_len)) {
+            Ok(()) => self.view.map.slice(start, header.payload_len as usize),
+            Err(_) => Bytes::new(),
+        }
+    }
+
     /// The header at this position; `None` if there is no intact one that follows the frame before.
     fn header(&mut self) -> io::Result<Option<FrameHeader>> {
         let length = FRAME_HEADER_BYTES as u64;

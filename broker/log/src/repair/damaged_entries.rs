@@ -1,11 +1,12 @@
 //! The damaged entries of a log, for its repair. They are noted by entry, because not all entries have records.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset};
 
-use crate::OffsetRange;
 use crate::damage::Damage;
+use crate::{Decision, OffsetRange};
 
 /// The damaged entries of one log.
 #[derive(Debug, Default)]
@@ -24,6 +25,8 @@ pub(crate) struct DamagedEntries {
     pub(crate) uploaded_as_lost: Damage,
     /// The records whose loss an operator has accepted.
     pub(crate) accepted: Damage,
+    /// What the acceptances have decided about transactions.
+    pub(crate) decisions: Arc<[Decision]>,
 }
 
 impl DamagedEntries {
@@ -109,6 +112,14 @@ impl DamagedEntries {
     pub(super) fn find(&mut self, first: Offset, next: Offset) {
         self.lost.heal(first, next);
         self.unavailable.heal(first, next);
+    }
+
+    /// Notes that the intact batches among these offsets no longer wait for a marker.
+    pub(crate) fn release(&mut self, offsets: OffsetRange) {
+        for range in self.hidden.between(offsets.first, offsets.last.plus(1)) {
+            self.hidden.heal(range.first, range.last.plus(1));
+            self.lost.heal(range.first, range.last.plus(1));
+        }
     }
 
     /// The records that no replica has.

@@ -76,7 +76,7 @@ impl Reader {
         Some(self.first_producers(partition, generation)?.retriable_batches())
     }
 
-    pub(super) fn first_producers(&self, partition: PartitionId, generation: u64) -> Option<ProducerFold> {
+    pub(crate) fn first_producers(&self, partition: PartitionId, generation: u64) -> Option<ProducerFold> {
         let shared = self.shared();
         if !shared.fs.exists(&paths::index_path(&shared.dir, 0)).ok()? {
             return Some(ProducerFold::default());

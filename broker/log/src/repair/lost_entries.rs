@@ -3,17 +3,23 @@
 //! The entry after them contains the chain value of the last damaged one, so the last replacement must have the same value. Its
 //! largest timestamp, which has no meaning in an entry without records, is chosen so that it does.
 //!
-//! Only that entry has the flag [`NEEDS_ACCEPTANCE`]. Replicas of all releases therefore compute the same chain values.
+//! Only that entry has the flag [`NEEDS_ACCEPTANCE`] and the [`Remains`]. Replicas of all releases therefore compute the same chain values.
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Term};
 
 use crate::frame::NEEDS_ACCEPTANCE;
+use crate::remains::Remains;
 use crate::{Entry, Kind, Tip, chain_of};
 
 /// The replacements for the `lost` entries, each given by its index and term. They follow the entry that ends at `before`; the
-/// last one must end at `after`. The first replacement says which records are lost.
-pub(super) fn replacements(before: Tip, after: Tip, lost: Vec<(Index, Term)>) -> impl Iterator<Item = Entry> {
+/// last one must end at `after`. The first replacement says which records are lost, and the last one keeps the `remains`.
+pub(super) fn replacements(
+    before: Tip,
+    after: Tip,
+    lost: Vec<(Index, Term)>,
+    remains: Remains,
+) -> impl Iterator<Item = Entry> {
     let (mut chain, mut lost_from) = (before.chain, before.next_offset);
     lost.into_iter().map(move |(index, term)| {
         let mut entry = Entry {
@@ -29,6 +35,7 @@ pub(super) fn replacements(before: Tip, after: Tip, lost: Vec<(Index, Term)>) ->
         if index == after.index {
             // Otherwise retention would delete the loss, and with it the report, before the records would have expired.
             entry.append_time = after.append_time.max(before.append_time);
+            entry.max_timestamp = NEEDS_ACCEPTANCE | remains.to_bits();
             entry.max_timestamp = timestamp_for(&entry, chain, after.chain);
         }
         chain = chain_of(&entry, chain);
@@ -37,13 +44,13 @@ pub(super) fn replacements(before: Tip, after: Tip, lost: Vec<(Index, Term)>) ->
     })
 }
 
-/// The largest timestamp that gives an entry after `prev` the chain value `wanted`.
+/// The largest timestamp that gives an entry after `prev` the chain value `wanted`. Its upper half is the entry's.
 ///
 /// Each of 32 consecutive bits changes a CRC-32 in its own way, whatever the other bits are. Together they can produce every
 /// value.
 fn timestamp_for(entry: &Entry, prev: u32, wanted: u32) -> i64 {
     let chain = |timestamp: u32| {
-        let entry = Entry { max_timestamp: NEEDS_ACCEPTANCE | i64::from(timestamp), ..entry.clone() };
+        let entry = Entry { max_timestamp: entry.max_timestamp | i64::from(timestamp), ..entry.clone() };
         chain_of(&entry, prev)
     };
     let plain = chain(0);
@@ -57,7 +64,7 @@ fn timestamp_for(entry: &Entry, prev: u32, wanted: u32) -> i64 {
         }
     }
     let (_, timestamp) = reduce(&changes, (wanted ^ plain, 0));
-    NEEDS_ACCEPTANCE | i64::from(timestamp)
+    entry.max_timestamp | i64::from(timestamp)
 }
 
 /// Removes known changes from a change, beginning with its highest bit, as long as one with that bit is known.
@@ -89,7 +96,7 @@ mod tests {
                 let index = Index(20 + count);
                 let after =
                     Tip { index, next_offset: Offset(45), append_time: 2000, chain: wanted, ..before };
-                let entries: Vec<_> = replacements(before, after, lost).collect();
+                let entries: Vec<_> = replacements(before, after, lost, Remains::Plain).collect();
                 let mut tip = before;
                 for entry in &entries {
                     let header = crate::FrameHeader::of(entry, tip.chain);

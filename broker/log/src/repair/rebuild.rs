@@ -14,6 +14,7 @@ use crate::contents::Contents;
 use crate::gather::Gather;
 use crate::producers::{ProducerFold, ProducerFrame};
 use crate::recovery::is_misplaced;
+use crate::remains::Remains;
 use crate::shared::Shared;
 use crate::{Entry, FRAME_HEADER_BYTES, File, OffsetRange, OpenMode, Reader, Tip, paths};
 
@@ -293,9 +294,13 @@ impl Rebuild {
             return Ok(());
         }
         mark!("repair: loss entries replace entries that no replica has");
+        let mut remains = Remains::Unknown;
         // An intact header tells lost records from a gap in the offsets after them.
         if let Some(header) = self.sources.header(after.index)?.filter(|header| header.crc == after.chain) {
             after = Tip::of(&header);
+            if self.unreplaced.len() == 1 {
+                remains = Remains::of(&header, self.sources.damaged_payload(&header)?);
+            }
         }
         let before = self.contents.tip;
         let mut lost = std::mem::take(&mut self.unreplaced);
@@ -306,7 +311,7 @@ impl Rebuild {
             term_min = *term;
         }
         self.first_unconfirmed = None;
-        for entry in replacements(before, after, lost) {
+        for entry in replacements(before, after, lost, remains) {
             if !self.push(&entry)? {
                 break;
             }

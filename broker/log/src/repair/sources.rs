@@ -121,6 +121,17 @@ impl Sources {
         Ok(None)
     }
 
+    /// The bytes after an intact header, as far as they can be read.
+    pub(super) fn damaged_payload(&mut self, header: &FrameHeader) -> io::Result<&[u8]> {
+        for source in &mut self.files {
+            if source.seek(header.index)? == Some(*header) {
+                let position = source.cursor.1 + FRAME_HEADER_BYTES as u64;
+                return source.pages.get(position, header.payload_len as usize);
+            }
+        }
+        Ok(&[])
+    }
+
     /// The position of an entry's frame in the old file, if it follows this chain value.
     pub(super) fn position_after(&mut self, chain: u32, index: Index) -> io::Result<Option<u64>> {
         for source in &mut self.files {

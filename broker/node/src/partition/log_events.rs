@@ -40,7 +40,9 @@ impl Partition {
             LogEvent::Reopen => self.reopen_for_repair(shard),
             LogEvent::Irreparable(is_irreparable) => self.request_replacement(is_irreparable),
             LogEvent::FinalRepair(state) => self.final_repair = state,
-            LogEvent::LossAccepted(first) => self.abort_transactions_before_loss(now, first, disk, shard),
+            LogEvent::LossAccepted(last, decisions) => {
+                self.abort_transactions_at_loss(now, (last, &decisions), disk, shard)
+            }
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
             LogEvent::Verified => {
                 let epoch = self.placement.epoch;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset};
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
-use caudal_broker_log::{Kind, RoomFor};
+use caudal_broker_log::{Decision, Kind, RoomFor};
 use caudal_broker_state::{Producer, ProducerFrame, Producers, TRANSACTIONS_LEVEL, is_newer};
 use caudal_proto::batch::Marker;
 use caudal_proto::peer::{self, TransactionKind};
@@ -326,20 +326,29 @@ impl Partition {
         }
     }
 
-    /// Aborts the open transactions whose last batch precedes an accepted loss. Their markers may be lost, and then no other
-    /// would follow, so they would hold back the last stable offset for ever.
-    pub(super) fn abort_transactions_before_loss(
+    /// Aborts the open transactions that an acceptance hides, and the undecided ones without a batch after the loss. Their markers
+    /// may be lost, and then no other would follow, so they would hold back the last stable offset for ever.
+    pub(super) fn abort_transactions_at_loss(
         &mut self,
         now: Now,
-        first_lost: Offset,
+        (last_lost, decisions): (Offset, &[Decision]),
         disk: &mut dyn DiskSpace,
         shard: &mut ShardState,
     ) {
         let Ok(live) = self.writable() else { return };
         let mut markers = Vec::new();
-        for (_, id) in live.producers.open_transactions() {
-            let Some(last) = live.producers.last_of(id) else { continue };
-            if last.open.is_some() && last.base_offset < first_lost {
+        for (first, id) in live.producers.open_transactions() {
+            // The producer may have begun its next transaction in entries that are not committed yet.
+            let is_same = |last: &&ProducerFrame| last.open.is_some_and(|open| open.first_offset == first);
+            let Some(last) = live.producers.last_of(id).filter(is_same) else { continue };
+            let own = || {
+                decisions
+                    .iter()
+                    .filter(|it| it.producer_id == id && it.epoch == last.epoch && first <= it.last)
+            };
+            let is_hidden = own().any(|it| it.is_hidden && (it.is_open || last.base_offset <= it.last));
+            let is_undecided = last.base_offset <= last_lost && own().all(|it| it.last < last_lost);
+            if is_hidden || is_undecided {
                 markers.push(live.abort_marker(Producer { id, epoch: last.epoch }));
             }
         }

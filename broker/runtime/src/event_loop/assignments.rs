@@ -102,7 +102,7 @@ mod tests {
             placement,
             config,
             topic: "t".into(),
-            accepted_losses: Vec::new(),
+            accepted_losses: Default::default(),
         }
     }
 

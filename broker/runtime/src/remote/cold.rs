@@ -109,7 +109,7 @@ impl Cold {
         let history = History::of(reader).filter(|history| history.covers(from));
         let read = history.map(|history| {
             let read = Read::new((from, end.min(history.head.link.end)), limit, visibility);
-            self.read_cached(reader, &history, read)
+            self.read_cached(reader, &history, read.with_decisions(reader.decisions()))
         });
         match (read, History::of(reader)) {
             (Some(Ok(read)), _) => Ok(read),

@@ -16,7 +16,12 @@ impl Scene {
         let catalog =
             self.world.hosts[0].broker.as_ref().expect("a broker").catalog.clone().expect("a catalog");
         let topic = catalog.topic_by_id(self.partition.topic).expect("a topic");
-        let change = accepted_losses::change(topic, self.partition.partition, &lost, Offset(0));
+        let change = accepted_losses::change(
+            topic,
+            self.partition.partition,
+            &self.world.acceptance(self.partition, lost),
+            Offset(0),
+        );
         self.world.ask_control(Waiting::Other, Request::Annotate(Box::new(change)));
         self.world.pulses(40);
     }

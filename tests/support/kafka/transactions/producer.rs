@@ -55,6 +55,8 @@ pub struct Producer {
     pub id: i64,
     pub epoch: i16,
     pub sequences: BTreeMap<i32, i32>,
+    /// Whether each record has its value as its key.
+    pub has_keys: bool,
 }
 
 impl Producer {
@@ -73,6 +75,7 @@ impl Producer {
             id: -1,
             epoch: -1,
             sequences: BTreeMap::new(),
+            has_keys: false,
         }
     }
 
@@ -163,7 +166,7 @@ impl Producer {
     pub fn batch(&self, partition: i32, value: &str) -> Bytes {
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
         let mut builder = Builder::new();
-        builder.push(WHEN, None, Some(value.as_bytes()), []).unwrap();
+        builder.push(WHEN, self.has_keys.then_some(value.as_bytes()), Some(value.as_bytes()), []).unwrap();
         let producer = batch::Producer { id: self.id, epoch: self.epoch, sequence };
         builder.finish_transactional(Codec::None, producer).unwrap()
     }

@@ -147,7 +147,7 @@ fn an_export_keeps_every_batch_and_waits_for_the_repair_of_a_marker() {
     let lost = rig.log.reader().lose(Offset(16), Offset(17));
     assert_eq!((fates(&rig, 0, false), fates(&rig, 16, false)), (None, None), "a replica may return");
     assert_eq!((fates(&rig, 0, true), fates(&rig, 16, true)), (None, None), "the loss is not accepted");
-    rig.log.set_accepted_losses(&[lost]);
+    rig.accept(&[lost]);
     assert_eq!(fates(&rig, 0, true).unwrap().0[0], Fate::Unknown);
     assert_eq!(fates(&rig, 16, true), Some((vec![], Some(lost))));
 }
