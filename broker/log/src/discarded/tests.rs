@@ -86,7 +86,8 @@ fn only_records_that_are_known_to_be_committed_are_restored() {
     let mut entries = script.batches(5);
     script.term += 1;
     entries.extend(script.batches(3));
-    let logs = discard(&mut filled(&entries), committed(2));
+    let mut rig = filled(&entries);
+    let logs = discard(&mut rig, committed(2));
     assert_eq!(restored(&logs, &Survivors::default()), [0, 3]);
 
     // A committed entry of the current log proves the earlier ones of its term, and no others.
@@ -103,13 +104,15 @@ fn a_transaction_is_restored_only_with_its_commit() {
     let mut script = Script::start();
     let entries =
         [script.transactional(1), script.marker(1), script.batch(), script.transactional(2), script.batch()];
-    let logs = discard(&mut filled(&entries), committed(5));
+    let mut rig = filled(&entries);
+    let logs = discard(&mut rig, committed(5));
     assert_eq!(restored(&logs, &Survivors::default()), [0, 2]);
 }
 
 #[test]
 fn deleted_records_are_not_restored_and_their_files_are_obsolete() {
-    let logs = discard(&mut filled(&Script::start().batches(8)), committed(8));
+    let mut rig = filled(&Script::start().batches(8));
+    let logs = discard(&mut rig, committed(8));
     let files = logs.files().unwrap();
     let first_end = files[0].next;
     assert_eq!(files.last().unwrap().next, Offset(24));
@@ -161,7 +164,8 @@ fn a_truncation_keeps_its_records_only_if_it_is_asked_to() {
 
 #[test]
 fn an_unreadable_log_is_counted_but_never_read() {
-    let logs = discard(&mut filled(&Script::start().batches(8)), Provenance::Unreadable);
+    let mut rig = filled(&Script::start().batches(8));
+    let logs = discard(&mut rig, Provenance::Unreadable);
     assert_eq!((logs.directories().len(), logs.readable_directories().len()), (1, 0));
     assert_eq!(lent(&logs, Index(1), Index(100)), []);
     assert!(logs.bytes() > 0);
