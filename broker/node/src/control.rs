@@ -407,7 +407,8 @@ impl Node {
 
     /// The catalog that this shard last received; `None` until it has caught up.
     pub fn current_catalog(&self) -> Option<&Catalog> {
-        self.shard.topics.as_deref().filter(|_| self.shard.is_caught_up)
+        let newest = self.shard.caught_up_catalog.as_deref().or(self.shard.topics.as_deref());
+        newest.filter(|_| self.shard.is_caught_up)
     }
 
     /// Whether the broker's disk has no space left.

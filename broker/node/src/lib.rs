@@ -457,9 +457,13 @@ impl Node {
                 self.shard.unfit = unfit;
                 self.shard.leaving = leaving;
             }
-            ShardMessage::Topics(topics) => self.shard.topics = Some(topics),
+            ShardMessage::Topics(topics) => {
+                self.shard.caught_up_catalog = None;
+                self.shard.topics = Some(topics);
+            }
             ShardMessage::CaughtUp(catalog) => {
                 self.shard.is_caught_up = true;
+                self.shard.caught_up_catalog = Some(Arc::clone(&catalog));
                 self.shard.outputs.push_back(Output::RemoveLeftovers(catalog));
             }
             ShardMessage::ConfirmCatalog(shard) => self.request_confirmation(now, shard),

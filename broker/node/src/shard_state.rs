@@ -42,6 +42,8 @@ pub(super) struct ShardState {
     pub(super) topics: Option<Arc<Catalog>>,
     /// Until the catalog has caught up after a start, topics may have a configuration that was replaced long ago.
     pub(super) is_caught_up: bool,
+    /// The catalog at that moment, until `topics` is newer. Without consumer groups, there may be no `topics` yet.
+    pub(super) caught_up_catalog: Option<Arc<Catalog>>,
     pub(super) deletions: Deletions,
     /// Brokers that are down.
     pub(super) down: BTreeSet<NodeId>,
