@@ -60,7 +60,7 @@ pub use queue_state::{
 };
 pub use queues::{QueueAlteration, QueueBuilder};
 pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
-pub use redrive::{DeadLetter, Discarded, Redriven};
+pub use redrive::{DeadLetter, Discarded, RedriveBuilder, Redriven};
 pub use remote::{
     RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
     RemoteVerification,

@@ -26,7 +26,8 @@ pub mod queues {
     pub use crate::admin::{
         DeadLetter, Discarded, Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription,
         QueueFinding, QueueForwarding, QueueHolder, QueueList, QueueOffset, QueueOwner, QueuePartition,
-        QueuePosition, QueueReport, QueueTopic, QueueTotals, Redriven, WaitingJob, WaitingJobs,
+        QueuePosition, QueueReport, QueueTopic, QueueTotals, RedriveBuilder, Redriven, WaitingJob,
+        WaitingJobs,
     };
 }
 

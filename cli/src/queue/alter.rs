@@ -75,10 +75,14 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         return Err(Failure::usage("nothing to change: see `caudal queue alter --help` for the flags"));
     }
     let admin = context.connect().await?.admin();
-    let (before, old_owner) = admin.describe_queue_with_owner(&args.name, false).await?;
-    if before.queue.has_delays() && settings.contains_key("filter") {
-        warn_about_waiting_jobs(&admin, &args.name).await?;
+    let before = admin.describe_queue(&args.name).await?;
+    let waiting = before.delays.and_then(|delays| delays.waiting);
+    if before.queue.has_delays() && settings.contains_key("filter") && waiting != Some(0) {
+        tell(
+            "warning: the new filter also applies to the waiting jobs, so those that do not match it will not run",
+        );
     }
+    let old_owner = before.owner;
     let before = Definition::new(&before.queue);
     let mut change = admin
         .alter_queue(&args.name)
@@ -94,7 +98,8 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
             args.yes,
         )?;
     }
-    let (after, new_owner) = change.apply_with_owner().await?;
+    let after = change.apply().await?;
+    let new_owner = after.owner.clone();
     let mut after = Definition::new(&after);
     // A setting without a default disappears when it is reset.
     for key in before.settings.keys() {
@@ -121,16 +126,6 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     context.print_table(&table)
 }
 
-async fn warn_about_waiting_jobs(admin: &Admin, queue: &str) -> Result<(), Failure> {
-    let waiting = admin.describe_queue_delays(queue).await?.and_then(|delays| delays.waiting);
-    if waiting != Some(0) {
-        tell(
-            "warning: the new filter also applies to the waiting jobs, so those that do not match it will not run",
-        );
-    }
-    Ok(())
-}
-
 /// Setting the dead letter topic also changes the owner, who then lends permissions to an endpoint that another user chose.
 async fn warn_about_owner(admin: &Admin, queue: &str, old: &QueueOwner, new: &str, dry_run: bool) {
     if let Some(host) = old.push_host.as_ref().filter(|_| old.name != new && new != QueueOwner::NOBODY) {
@@ -145,8 +140,8 @@ async fn warn_about_owner(admin: &Admin, queue: &str, old: &QueueOwner, new: &st
     if dry_run {
         return;
     }
-    let problem = match admin.describe_queue_with_owner(queue, false).await {
-        Ok((_, owner)) => owner.and_then(|owner| owner.problem),
+    let problem = match admin.describe_queue(queue).await {
+        Ok(description) => description.owner.and_then(|owner| owner.problem),
         Err(error) => Some(format!("cannot check its owner: {error}")),
     };
     if let Some(problem) = problem {

@@ -55,20 +55,14 @@ struct Receiver {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let (description, owner, dead_letters) = admin.describe_queue_with_dead_letters(&args.name).await?;
-    let mut summary = Summary::new(&description, dead_letters);
-    summary.add_forwarding(&admin, &description.queue).await?;
+    let description = admin.describe_queue(&args.name).await?;
+    let summary = Summary::new(&description);
     let is_complete = description.lag.is_some();
     if context.json {
-        context.print_json(&document(description, owner, summary))?;
+        context.print_json(&document(description, summary))?;
     } else {
         print(
-            tables(&description, owner, summary)
-                .iter()
-                .map(Table::render)
-                .collect::<Vec<_>>()
-                .join("\n")
-                .as_bytes(),
+            tables(&description, summary).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes(),
         )?;
         for problem in description.findings.iter().filter(|finding| finding.is_problem) {
             context.note(&problem.message);
@@ -95,7 +89,7 @@ fn totals(totals: QueueTotals) -> [(&'static str, u64); 7] {
     ]
 }
 
-fn document(description: QueueDescription, owner: Option<QueueOwner>, summary: Summary) -> Document {
+fn document(description: QueueDescription, summary: Summary) -> Document {
     let partition = |QueuePartition { topic, partition, start_offset, end_offset, lag, .. }| Partition {
         topic,
         partition,
@@ -106,8 +100,8 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>, summary: S
     let receiver = |QueueHolder { receiver, records, held_ms, .. }| Receiver { receiver, records, held_ms };
     Document {
         summary,
-        push_host: owner.as_ref().and_then(|owner| owner.push_host.clone()),
-        owner: owner.map(|owner| owner.name),
+        push_host: description.owner.as_ref().and_then(|owner| owner.push_host.clone()),
+        owner: description.owner.map(|owner| owner.name),
         totals: totals(description.totals).into(),
         partitions: description.partitions.into_iter().map(partition).collect(),
         receivers: description.receivers.into_iter().map(receiver).collect(),
@@ -115,7 +109,7 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>, summary: S
     }
 }
 
-fn tables(description: &QueueDescription, owner: Option<QueueOwner>, summary: Summary) -> Vec<Table> {
+fn tables(description: &QueueDescription, summary: Summary) -> Vec<Table> {
     let mut facts = Table::facts();
     for (name, value) in Summary::COLUMNS.into_iter().zip(summary.cells()) {
         facts.row([name.to_owned(), value]);
@@ -125,7 +119,7 @@ fn tables(description: &QueueDescription, owner: Option<QueueOwner>, summary: Su
     }
     // The counters and the waiting topic of a forwarding queue show its internal moves, which only --json includes.
     let waiting = summary.forwarding.is_some().then(|| waiting_topic(&description.queue.name));
-    if let Some(QueueOwner { name, push_host, .. }) = owner {
+    if let Some(QueueOwner { name, push_host, .. }) = description.owner.clone() {
         facts.row(["owner".to_owned(), name]);
         if let Some(host) = push_host {
             facts.row(["push host".to_owned(), host]);

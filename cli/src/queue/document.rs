@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, Error, Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding};
+use caudal_client::{Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding};
 use caudal_proto::timer::user_filter;
 use serde::Serialize;
 
@@ -71,9 +71,9 @@ impl Summary {
     pub(super) const COLUMNS: [&str; 9] =
         ["queue", "kind", "topics", "lag", "leased", "retrying", "dead", "coordinator", "dead-letters"];
 
-    pub(super) fn new(description: &QueueDescription, dead_letters: Option<u64>) -> Self {
+    pub(super) fn new(description: &QueueDescription) -> Self {
         let QueueCounts { ready, leased, delayed, dead, parked_keys, .. } = description.counts;
-        let QueueDescription { coordinator, lag, .. } = *description;
+        let QueueDescription { coordinator, lag, dead_letters, .. } = *description;
         Summary {
             definition: Definition::new(&description.queue),
             coordinator,
@@ -84,19 +84,9 @@ impl Summary {
             dead,
             parked_keys,
             dead_letters,
-            forwarding: None,
-            delays: None,
+            forwarding: description.forwarding.clone().map(Forwarding::new),
+            delays: description.delays.clone().map(Forwarding::new),
         }
-    }
-
-    /// Requests the state of delayed delivery, if the queue has delays or forwards.
-    pub(super) async fn add_forwarding(&mut self, admin: &Admin, queue: &Queue) -> Result<(), Error> {
-        if queue.forward_target().is_some() {
-            self.forwarding = admin.describe_queue_forwarding(&queue.name).await?.map(Forwarding::new);
-        } else if queue.has_delays() {
-            self.delays = admin.describe_queue_delays(&queue.name).await?.map(Forwarding::new);
-        }
-        Ok(())
     }
 
     /// The further columns of a queue that has delays or forwards, with their values.

@@ -52,19 +52,15 @@ fn table(queues: &[Summary]) -> Table {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let (mut list, dead_letters) = admin.list_queues_with_dead_letters().await?;
+    let mut list = admin.list_queues(true).await?;
     let pattern = args.pattern.as_deref().unwrap_or("*");
     // A timer is shown as a part of its queue.
     let with_delays = list.queues.iter().filter(|listed| listed.queue.has_delays());
     let with_delays: BTreeSet<String> = with_delays.map(|listed| listed.queue.name.clone()).collect();
     list.queues.retain(|listed| !listed.queue.timer_of().is_some_and(|queue| with_delays.contains(queue)));
 
-    let mut queues = Vec::new();
-    for listed in list.queues.iter().filter(|listed| matches(pattern, &listed.queue.name)) {
-        let mut summary = Summary::new(listed, dead_letters.get(&listed.queue.name).copied());
-        list.errors.extend(summary.add_forwarding(&admin, &listed.queue).await.err());
-        queues.push(summary);
-    }
+    let matching = list.queues.iter().filter(|listed| matches(pattern, &listed.queue.name));
+    let queues = matching.map(Summary::new).collect();
     let document = Document { queues, errors: list.errors.iter().map(ErrorDocument::new).collect() };
     if context.json {
         context.print_json(&document)?;

@@ -54,14 +54,11 @@ pub(super) fn parse_letter(text: &str) -> Result<(i32, i64), String> {
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let Args { name, letter, dry_run, unverified } = args;
     let admin = context.connect().await?.admin();
-    let Redriven { dead_letter_topic: topic, records, skipped, .. } = match letter {
-        Some((partition, offset)) if unverified => {
-            admin.redrive_dead_letter_unverified(&name, partition, offset, dry_run).await?
-        }
-        Some((partition, offset)) => admin.redrive_dead_letter(&name, partition, offset, dry_run).await?,
-        None if unverified => admin.redrive_queue_unverified(&name, dry_run).await?,
-        None => admin.redrive_queue(&name, dry_run).await?,
-    };
+    let mut redrive = admin.redrive(&name).validate_only(dry_run).unverified(unverified);
+    if let Some((partition, offset)) = letter {
+        redrive = redrive.letter(partition, offset);
+    }
+    let Redriven { dead_letter_topic: topic, records, skipped, .. } = redrive.run().await?;
     if context.json {
         context.print_json(&Document { dry_run, name, dead_letter_topic: &topic, records, skipped })?;
     } else {

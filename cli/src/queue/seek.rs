@@ -59,10 +59,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 
 /// The number of jobs that wait for their time; `None` if there are none. The seek itself reports any error.
 async fn waiting_jobs(admin: &Admin, queue: &str) -> Option<String> {
-    let state = match admin.describe_queue_delays(queue).await.ok()? {
-        Some(state) => state,
-        None => admin.describe_queue_forwarding(queue).await.ok()??,
-    };
+    let description = admin.describe_queue(queue).await.ok()?;
+    let state = description.delays.or(description.forwarding)?;
     match state.waiting {
         Some(0) => None,
         Some(count) => Some(count.to_string()),

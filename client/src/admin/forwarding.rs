@@ -8,7 +8,7 @@ use caudal_proto::v1::Reason;
 use caudal_proto::{methods, v1 as wire};
 
 use super::queue_state::{DEAD_LETTER_TOPIC, Queue, QueueForwarding, QueueReport, QueueTopic};
-use super::{Admin, QueueBuilder, one, queue_wire};
+use super::{Admin, QueueBuilder, one};
 use crate::consumer::Isolation;
 use crate::error::{Error, ErrorKind};
 use crate::topic::{CreateOptions, NewTopic, TopicId};
@@ -30,9 +30,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue_forwarding(&self, name: &str) -> Result<Option<QueueForwarding>, Error> {
-        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
-        Ok(response.forwarding.map(queue_wire::forwarding))
+        Ok(self.describe_queue(name).await?.forwarding)
     }
 
     /// Marks the input topics of a forwarding queue. The broker removes a mark when the queue stops reading the topic.
@@ -70,16 +68,6 @@ impl QueueBuilder {
     /// it becomes a dead letter.
     pub fn delay(self, delay: Duration) -> Self {
         self.setting(FORWARD_DELAY_MS, delay.as_nanos().div_ceil(1_000_000).to_string())
-    }
-
-    /// Like [`QueueBuilder::create`], and also returns the topics that were created for [`QueueBuilder::delays`] or
-    /// [`QueueBuilder::forward_to`].
-    ///
-    /// # Errors
-    /// Those of [`QueueBuilder::create_with_report`].
-    pub async fn create_with_topics(self) -> Result<(Queue, Vec<String>), Error> {
-        let report = self.create_with_report().await?;
-        Ok((report.queue, report.created_topics))
     }
 
     /// Like [`QueueBuilder::create`], with the side effects and warnings.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use caudal_proto::{methods, v1 as wire};
 
 use super::queue_state::{QueueForwarding, QueueReport};
-use super::{Admin, QueueBuilder, queue_wire};
+use super::{Admin, QueueBuilder};
 use crate::error::{Error, ErrorKind};
 
 /// The result of [`Admin::waiting_jobs`].
@@ -40,9 +40,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue_delays(&self, name: &str) -> Result<Option<QueueForwarding>, Error> {
-        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
-        Ok(response.delays.map(queue_wire::forwarding))
+        Ok(self.describe_queue(name).await?.delays)
     }
 
     /// Up to `limit` of the delayed jobs that are due first in a queue that has delays or forwards. The limit is at most 1,000;

@@ -28,6 +28,8 @@ pub struct Queue {
     pub revision: u64,
     /// The creation time, in ms since the epoch.
     pub created_ms: i64,
+    /// The [name](QueueOwner::name) of its owner; `None` if the broker does not report it.
+    pub owner: Option<String>,
 }
 
 impl Queue {
@@ -133,6 +135,15 @@ pub struct QueueDescription {
     pub receivers: Vec<QueueHolder>,
     /// Why the queue is in its present state, the most important reason first.
     pub findings: Vec<QueueFinding>,
+    /// Its owner, and whether that user can act for it; `None` if the broker does not report it.
+    pub owner: Option<QueueOwner>,
+    /// Its dead letters that have not been redriven; an upper bound until the broker has read them all. `None` without a dead
+    /// letter topic, if the user may not describe that topic, or if the lag is unknown.
+    pub dead_letters: Option<u64>,
+    /// The state of delayed delivery, if it forwards records.
+    pub forwarding: Option<QueueForwarding>,
+    /// The state of its timer, if it has delays.
+    pub delays: Option<QueueForwarding>,
 }
 
 /// The state of a queue that forwards records when they are due.

@@ -22,6 +22,7 @@ pub(super) fn queue(queue: wire::Queue) -> Result<Queue, Error> {
         share_group: queue.share_group,
         revision: queue.revision,
         created_ms: queue.created_ms,
+        owner: Some(queue.owner).filter(|name| !name.is_empty()),
     })
 }
 
@@ -34,7 +35,7 @@ pub(super) fn report(mut response: wire::Queue) -> Result<QueueReport, Error> {
     })
 }
 
-pub(super) fn owner(response: &wire::QueueDescription) -> Option<QueueOwner> {
+fn owner(response: &wire::QueueDescription) -> Option<QueueOwner> {
     let present = |text: &String| (!text.is_empty()).then(|| text.clone());
     Some(QueueOwner {
         name: present(&response.queue.as_ref()?.owner)?,
@@ -52,6 +53,10 @@ pub(super) fn description(response: wire::QueueDescription) -> Result<QueueDescr
     let finding =
         |wire::QueueFinding { kind, message, is_problem }| QueueFinding { kind, message, is_problem };
     Ok(QueueDescription {
+        owner: owner(&response),
+        dead_letters: response.dead_letters,
+        forwarding: response.forwarding.map(forwarding),
+        delays: response.delays.map(forwarding),
         queue: queue(response.queue.ok_or_else(|| malformed("the description has no queue"))?)?,
         coordinator: response.coordinator,
         lag: response.lag,
@@ -63,7 +68,7 @@ pub(super) fn description(response: wire::QueueDescription) -> Result<QueueDescr
     })
 }
 
-pub(super) fn forwarding(forwarding: wire::QueueForwarding) -> QueueForwarding {
+fn forwarding(forwarding: wire::QueueForwarding) -> QueueForwarding {
     QueueForwarding {
         target: forwarding.target,
         waiting: forwarding.waiting,

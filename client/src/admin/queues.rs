@@ -1,20 +1,11 @@
 //! Administration of queues. Any broker accepts these calls.
 
-use std::collections::BTreeMap;
-
 use caudal_proto::{methods, v1 as wire};
 
-use super::queue_state::{Queue, QueueDescription, QueueList, QueueOwner, QueuePosition, QueueReport};
+use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition, QueueReport};
 use super::{Admin, SoughtPartition, group_wire, queue_wire as convert};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
-
-fn queue_list(response: wire::ListQueuesResponse) -> Result<QueueList, Error> {
-    Ok(QueueList {
-        queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
-        errors: response.errors.into_iter().map(Error::refused).collect(),
-    })
-}
 
 impl Admin {
     /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
@@ -56,34 +47,11 @@ impl Admin {
     /// # Errors
     /// The call failed. Coordinators that could not be reached are listed in the result.
     pub async fn list_queues(&self, with_lag: bool) -> Result<QueueList, Error> {
-        queue_list(self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag }).await?)
-    }
-
-    /// The list with lag, and the dead letters of each queue that have not been redriven. The number is an upper bound if queues
-    /// share a dead letter topic. It is absent if the user may not describe that topic, or the broker is older than 0.5.0.
-    ///
-    /// # Errors
-    /// Those of [`Admin::list_queues`].
-    pub async fn list_queues_with_dead_letters(&self) -> Result<(QueueList, BTreeMap<String, u64>), Error> {
-        let response =
-            self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag: true }).await?;
-        let entry = |it: &wire::QueueDescription| Some((it.queue.as_ref()?.name.clone(), it.dead_letters?));
-        let dead_letters = response.queues.iter().filter_map(entry).collect();
-        Ok((queue_list(response)?, dead_letters))
-    }
-
-    /// Like [`Admin::describe_queue_with_owner`], with the number of [`Admin::list_queues_with_dead_letters`].
-    ///
-    /// # Errors
-    /// `NotFound`, or the call failed.
-    pub async fn describe_queue_with_dead_letters(
-        &self,
-        name: &str,
-    ) -> Result<(QueueDescription, Option<QueueOwner>, Option<u64>), Error> {
-        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
-        let (owner, dead_letters) = (convert::owner(&response), response.dead_letters);
-        Ok((convert::description(response)?, owner, dead_letters))
+        let response = self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag }).await?;
+        Ok(QueueList {
+            queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
+            errors: response.errors.into_iter().map(Error::refused).collect(),
+        })
     }
 
     /// A queue's settings, its progress in each partition, its receivers, and what delays it.
@@ -91,7 +59,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue(&self, name: &str) -> Result<QueueDescription, Error> {
-        Ok(self.describe_queue_with_owner(name, false).await?.0)
+        self.request_queue(name, false).await
     }
 
     /// Like [`Admin::describe_queue`], with the first 10,000 spans of records that were finished out of order.
@@ -99,37 +67,12 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue_with_finished(&self, name: &str) -> Result<QueueDescription, Error> {
-        Ok(self.describe_queue_with_owner(name, true).await?.0)
+        self.request_queue(name, true).await
     }
 
-    /// A description, and the owner at the same moment; `None` from a broker of release 0.3.0.
-    ///
-    /// # Errors
-    /// `NotFound`, or the call failed.
-    pub async fn describe_queue_with_owner(
-        &self,
-        name: &str,
-        with_finished: bool,
-    ) -> Result<(QueueDescription, Option<QueueOwner>), Error> {
+    async fn request_queue(&self, name: &str, with_finished: bool) -> Result<QueueDescription, Error> {
         let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
-        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
-        let owner = convert::owner(&response);
-        Ok((convert::description(response)?, owner))
-    }
-
-    /// The owners of the queues that the user may describe, by queue.
-    ///
-    /// # Errors
-    /// The call failed, or a coordinator could not be reached.
-    pub async fn list_queue_owners(&self) -> Result<BTreeMap<String, QueueOwner>, Error> {
-        let mut response =
-            self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest::default()).await?;
-        if let Some(error) = response.errors.pop() {
-            return Err(Error::refused(error));
-        }
-        let entry =
-            |it: &wire::QueueDescription| Some((it.queue.as_ref()?.name.clone(), convert::owner(it)?));
-        Ok(response.queues.iter().filter_map(entry).collect())
+        convert::description(self.client().call(methods::DESCRIBE_QUEUE, request).await?)
     }
 
     /// Replays or skips records, even while the queue has receivers, whose leases end. Returns each partition's start offset
@@ -280,7 +223,7 @@ impl QueueAlteration {
         self
     }
 
-    /// Sets the [owner](QueueOwner::name). Naming another user needs `alter` on the cluster. Without this call, the owner
+    /// Sets the [owner](Queue::owner). Naming another user needs `alter` on the cluster. Without this call, the owner
     /// changes only if the dead letter topic, `forward.to` or the push endpoint is set, and is then the caller.
     pub fn owner(mut self, owner: impl Into<String>) -> Self {
         self.request.owner = owner.into();
@@ -298,14 +241,6 @@ impl QueueAlteration {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
     pub async fn apply(self) -> Result<Queue, Error> {
-        Ok(self.apply_with_owner().await?.0)
-    }
-
-    /// Also returns the name of the resulting owner; `None` from a broker of release 0.3.0.
-    ///
-    /// # Errors
-    /// As for [`QueueAlteration::apply`].
-    pub async fn apply_with_owner(self) -> Result<(Queue, Option<String>), Error> {
         if !self.request.owner.is_empty() {
             let check = wire::AlterQueueRequest { validate_only: true, ..self.request.clone() };
             check_owners_supported(
@@ -315,12 +250,10 @@ impl QueueAlteration {
         let adds_topics = !self.request.add_topics.is_empty() && !self.request.validate_only;
         let keeps_topics = self.request.remove_topics.is_empty();
         let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);
-        let queue = call.await?;
-        let owner = Some(queue.owner.clone()).filter(|name| !name.is_empty());
-        let queue = convert::queue(queue)?;
+        let queue = convert::queue(call.await?)?;
         if adds_topics {
             self.client.admin().mark_inputs(&queue).await?;
         }
-        Ok((queue, owner))
+        Ok(queue)
     }
 }

@@ -25,11 +25,62 @@ pub struct Redriven {
     /// How many records were produced again.
     pub records: u64,
     /// Dead letters of this queue that were passed over: their source is not one of its partitions, the name of a header is not
-    /// UTF-8, or they are [unverified](Admin::redrive_queue_unverified).
+    /// UTF-8, or they are [unverified](RedriveBuilder::unverified).
     pub skipped: u64,
 }
 
+/// A redrive with its options; see [`Admin::redrive`].
+#[derive(Debug, Clone)]
+#[must_use = "nothing is redriven until `run` is awaited"]
+pub struct RedriveBuilder {
+    admin: Admin,
+    queue: String,
+    letter: Option<(i32, i64)>,
+    validate_only: bool,
+    unverified: bool,
+}
+
+impl RedriveBuilder {
+    /// Redrives only this letter; see [`Admin::redrive_dead_letter`].
+    pub fn letter(self, partition: i32, offset: i64) -> Self {
+        RedriveBuilder { letter: Some((partition, offset)), ..self }
+    }
+
+    /// Only counts the letters.
+    pub fn validate_only(self, validate_only: bool) -> Self {
+        RedriveBuilder { validate_only, ..self }
+    }
+
+    /// Also produces unverified letters, including those that earlier calls have skipped.
+    ///
+    /// On a secured cluster, a letter is unverified if its source topic does not have the same record at the offset that it
+    /// names. Either that record was deleted, or a client wrote the letter: use this only if you trust all who can.
+    pub fn unverified(self, unverified: bool) -> Self {
+        RedriveBuilder { unverified, ..self }
+    }
+
+    /// Produces the letters to their source partitions again.
+    ///
+    /// # Errors
+    /// Those of [`Admin::redrive_queue`] and [`Admin::redrive_dead_letter`].
+    pub async fn run(self) -> Result<Redriven, Error> {
+        let letters = self.letter.map(|(partition, offset)| Letters::One { partition, offset });
+        self.admin.redrive_letters(&self.queue, letters, self.validate_only, self.unverified).await
+    }
+}
+
 impl Admin {
+    /// Describes a redrive like that of [`Admin::redrive_queue`]: set its options, then call [`RedriveBuilder::run`].
+    pub fn redrive(&self, queue: impl Into<String>) -> RedriveBuilder {
+        RedriveBuilder {
+            admin: self.clone(),
+            queue: queue.into(),
+            letter: None,
+            validate_only: false,
+            unverified: false,
+        }
+    }
+
     /// Produces a queue's dead letters to their source partitions again, up to the present end of its dead letter topic. Other
     /// queues skip the copies; consumers of the topic see them. With `validate_only`, only counts them.
     ///
@@ -39,18 +90,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading and producing.
     pub async fn redrive_queue(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
-        self.redrive(name, None, validate_only, false).await
-    }
-
-    /// Like [`Admin::redrive_queue`], and also produces unverified letters, including those that earlier calls have skipped.
-    ///
-    /// On a secured cluster, a letter is unverified if its source topic does not have the same record at the offset that it
-    /// names. Either that record was deleted, or a client wrote the letter: use this only if you trust all who can.
-    ///
-    /// # Errors
-    /// See [`Admin::redrive_queue`].
-    pub async fn redrive_queue_unverified(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
-        self.redrive(name, None, validate_only, true).await
+        self.redrive(name).validate_only(validate_only).run().await
     }
 
     /// Like [`Admin::redrive_queue`] for one letter, which later calls of either method omit. `partition` and `offset` are those
@@ -66,25 +106,11 @@ impl Admin {
         offset: i64,
         validate_only: bool,
     ) -> Result<Redriven, Error> {
-        self.redrive(name, Some(Letters::One { partition, offset }), validate_only, false).await
-    }
-
-    /// Like [`Admin::redrive_dead_letter`], even if the letter is [unverified](Admin::redrive_queue_unverified).
-    ///
-    /// # Errors
-    /// See [`Admin::redrive_dead_letter`].
-    pub async fn redrive_dead_letter_unverified(
-        &self,
-        name: &str,
-        partition: i32,
-        offset: i64,
-        validate_only: bool,
-    ) -> Result<Redriven, Error> {
-        self.redrive(name, Some(Letters::One { partition, offset }), validate_only, true).await
+        self.redrive(name).letter(partition, offset).validate_only(validate_only).run().await
     }
 
     /// Without `letters`, redrives all up to the present end.
-    async fn redrive(
+    async fn redrive_letters(
         &self,
         name: &str,
         letters: Option<Letters>,

@@ -61,5 +61,5 @@ async fn a_redrive_of_unverified_letters_does_not_return_to_discarded_ones() {
         format!("{} 0:1 u0:0", admin.describe_topics(&["failed"]).await.unwrap().remove(0).1.unwrap().id);
     admin.alter_queue("jobs").annotation(PROGRESS_ANNOTATION, progress).apply().await.unwrap();
     assert_eq!(admin.discard_dead_letters("jobs", false).await.unwrap().records, 2);
-    assert_eq!(admin.redrive_queue_unverified("jobs", false).await.unwrap().records, 0);
+    assert_eq!(admin.redrive("jobs").unverified(true).run().await.unwrap().records, 0);
 }

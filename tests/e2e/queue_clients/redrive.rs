@@ -60,7 +60,7 @@ async fn a_letter_that_was_retried_singly_is_not_listed_counted_or_redriven() {
     let letters: Vec<_> = listed.lines().filter_map(|line| line.split_whitespace().next()).collect();
     assert_eq!(letters, ["LETTER", "0@0", "0@2"]);
     let admin = fixture.client.admin();
-    assert_eq!(admin.describe_queue_with_dead_letters("jobs").await.unwrap().2, Some(2));
+    assert_eq!(admin.describe_queue("jobs").await.unwrap().dead_letters, Some(2));
     assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
     assert_eq!(fixture.json("queue redrive jobs --letter 0@2")["records"], 0);
     assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcbac");

@@ -194,12 +194,11 @@ pub(super) async fn export(
         let is_wanted = listed.topics.iter().any(|topic| selected.contains_key(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted
-            && let Some((description, owner)) =
-                unless_deleted(admin.describe_queue_with_owner(&listed.name, true).await)?
+            && let Some(description) = unless_deleted(admin.describe_queue_with_finished(&listed.name).await)?
         {
             let inexact = description.findings.iter().filter(|it| it.kind == "inexact_position");
             warnings.extend(inexact.map(|it| format!("queue {:?}: {}", listed.name, it.message)));
-            queues.insert(listed.name, entry(description, owner.map(|owner| owner.name)));
+            queues.insert(listed.name, entry(description));
         }
     }
     Ok((queues, warnings))
@@ -220,7 +219,7 @@ fn partly_selected(queue: &caudal_client::Queue, selected: &BTreeMap<TopicId, St
     })
 }
 
-fn entry(QueueDescription { queue, partitions, .. }: QueueDescription, owner: Option<String>) -> Queue {
+fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue {
     let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = queue
         .topics
         .iter()
@@ -233,7 +232,7 @@ fn entry(QueueDescription { queue, partitions, .. }: QueueDescription, owner: Op
             topic.insert(partition.partition, Progress { offset: partition.start_offset, finished });
         }
     }
-    let caudal_client::Queue { created_ms, share_group, settings, mut annotations, .. } = queue;
+    let caudal_client::Queue { created_ms, share_group, settings, mut annotations, owner, .. } = queue;
     // The queue of a standby is restored as an ordinary one.
     if let Some(url) = annotations.remove(PARKED_PUSH_ENDPOINT) {
         annotations.insert(PUSH_ENDPOINT.to_owned(), url);

@@ -86,7 +86,7 @@ impl SourceQueue {
         name: String,
         origin: String,
     ) -> Result<Option<SourceQueue>, caudal_client::Error> {
-        let (described, owner) = match admin.describe_queue_with_owner(&name, true).await {
+        let described = match admin.describe_queue_with_finished(&name).await {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             described => described?,
         };
@@ -109,7 +109,7 @@ impl SourceQueue {
         Ok(Some(SourceQueue {
             queue,
             origin,
-            owner: owner.map(|owner| owner.name),
+            owner: described.owner.map(|owner| owner.name),
             inexact,
             offsets,
             redriven,
