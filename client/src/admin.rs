@@ -80,8 +80,8 @@ use crate::error::Error;
 use crate::offsets;
 use crate::topic::{
     BrokerDescription, ClusterDescription, ConfigChange, CreateOptions, CreatedTopic, DeletedTopic, Each,
-    EachPartition, ListedOffset, NewTopic, OffsetSpec, TopicAlteration, TopicDescription, TopicDetails,
-    TopicSummary, TrimBefore, TrimmedPartition,
+    EachPartition, ListedOffset, NewTopic, OffsetSpec, TopicAlteration, TopicDescription, TopicSummary,
+    TrimBefore, TrimmedPartition,
 };
 use crate::topic_wire as convert;
 
@@ -170,20 +170,9 @@ impl Admin {
     /// # Errors
     /// Inner: `NotFound`. Outer: the entire call failed.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Each<TopicDescription>, Error> {
-        Ok(self.describe(names).await?.into_iter().map(convert::description).collect())
-    }
-
-    /// As [`Admin::describe_topics`], with the progress of compaction.
-    ///
-    /// # Errors
-    /// Inner: `NotFound`. Outer: the entire call failed.
-    pub async fn topic_details(&self, names: &[&str]) -> Result<Each<TopicDetails>, Error> {
-        Ok(self.describe(names).await?.into_iter().map(convert::details).collect())
-    }
-
-    async fn describe(&self, names: &[&str]) -> Result<Vec<wire::TopicDescription>, Error> {
         let request = wire::DescribeTopicsRequest { names: owned(names) };
-        Ok(self.client.call(methods::DESCRIBE_TOPICS, request).await?.topics)
+        let response = self.client.call(methods::DESCRIBE_TOPICS, request).await?;
+        Ok(response.topics.into_iter().map(convert::description).collect())
     }
 
     /// Changes the configuration of topics, and returns the changes. With `validate_only`, returns what would change.

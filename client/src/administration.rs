@@ -9,7 +9,7 @@ pub mod topics {
     pub use crate::topic::{
         ConfigChange, ConfigEntry, ConfigSource, CreateOptions, CreatedTopic, DeletedTopic, Each,
         EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction, PartitionDescription,
-        TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary, TrimBefore, TrimmedPartition,
+        TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore, TrimmedPartition,
     };
 }
 

@@ -196,6 +196,6 @@ pub use caudal_proto::secret::Secret;
 pub use topic::{
     BrokerDescription, ClusterDescription, ConfigChange, ConfigEntry, ConfigSource, CreateOptions,
     CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction,
-    PartitionDescription, TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary, TrimBefore,
+    PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore,
     TrimmedPartition,
 };

@@ -110,16 +110,6 @@ pub struct TopicDescription {
     pub partitions: Vec<PartitionDescription>,
 }
 
-/// A topic's description, with the progress of its compaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct TopicDetails {
-    /// Its configuration and partitions.
-    pub description: TopicDescription,
-    /// By partition. Contains only the partitions of a compacted topic that have a replica on the broker that responded.
-    pub compaction: BTreeMap<i32, PartitionCompaction>,
-}
-
 /// The progress of compaction on one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -160,6 +150,7 @@ pub struct ConfigEntry {
 
 /// One partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PartitionDescription {
     /// The partition number.
     pub partition: i32,
@@ -177,6 +168,8 @@ pub struct PartitionDescription {
     pub bytes: u64,
     /// Ranges of damaged offsets, including both ends: their stored bytes do not validate.
     pub damaged: Vec<(i64, i64)>,
+    /// `None` unless the topic is compacted, and the broker that responded has a replica.
+    pub compaction: Option<PartitionCompaction>,
 }
 
 /// A change of a topic's configuration.

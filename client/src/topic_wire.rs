@@ -5,8 +5,7 @@ use caudal_proto::v1 as wire;
 use crate::error::{Error, ErrorKind};
 use crate::topic::{
     ConfigChange, ConfigEntry, ConfigSource, CreatedTopic, DeletedTopic, NewTopic, PartitionCompaction,
-    PartitionDescription, TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary,
-    TrimmedPartition,
+    PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimmedPartition,
 };
 
 /// The error for an answer that breaks the API's contract.
@@ -94,20 +93,6 @@ pub(crate) fn description(topic: wire::TopicDescription) -> (String, Result<Topi
     (name, answer)
 }
 
-pub(crate) fn details(mut topic: wire::TopicDescription) -> (String, Result<TopicDetails, Error>) {
-    let compacted = topic.partitions.iter_mut().filter_map(|p| {
-        let wire::PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck } =
-            p.compaction.take()?;
-        Some((
-            p.partition,
-            PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck },
-        ))
-    });
-    let compaction = compacted.collect();
-    let (name, description) = description(topic);
-    (name, description.map(|description| TopicDetails { description, compaction }))
-}
-
 fn config_entry(entry: wire::ConfigEntry) -> ConfigEntry {
     let source = match entry.source() {
         wire::ConfigSource::Topic => ConfigSource::Topic,
@@ -118,6 +103,10 @@ fn config_entry(entry: wire::ConfigEntry) -> ConfigEntry {
 }
 
 fn partition(p: wire::PartitionDescription) -> PartitionDescription {
+    let compaction =
+        |wire::PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck }| {
+            PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck }
+        };
     PartitionDescription {
         partition: p.partition,
         leader_node: p.leader_node,
@@ -127,6 +116,7 @@ fn partition(p: wire::PartitionDescription) -> PartitionDescription {
         high_watermark: p.high_watermark,
         bytes: p.bytes,
         damaged: p.damaged.into_iter().map(|range| (range.first_offset, range.last_offset)).collect(),
+        compaction: p.compaction.map(compaction),
     }
 }
 

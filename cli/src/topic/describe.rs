@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{
-    Admin, ConfigSource, PartitionCompaction, PartitionDescription, PartitionState, Problem, TopicDetails,
-};
+use caudal_client::{Admin, ConfigSource, PartitionDescription, PartitionState, Problem, TopicDescription};
 use serde::Serialize;
 
 use super::borrowed;
@@ -109,7 +107,7 @@ struct RangeDocument {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let answers = admin.topic_details(&borrowed(&args.names)).await?;
+    let answers = admin.describe_topics(&borrowed(&args.names)).await?;
     let problems = match told(&admin).await {
         Err(error) if error.kind() == caudal_client::ErrorKind::Denied => {
             context
@@ -129,7 +127,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     for (name, answer) in answers {
         topics.push(match tally.take(answer) {
             Ok(topic) => {
-                let remote = storage::load(&admin, &topic.description).await?;
+                let remote = storage::load(&admin, &topic).await?;
                 found(topic, remote, in_sync(&admin, &name).await?, &problems, &readers)
             }
             Err(error) => TopicDocument::Failed { name, error },
@@ -155,13 +153,12 @@ async fn in_sync(admin: &Admin, topic: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
 }
 
 fn found(
-    details: TopicDetails,
+    topic: TopicDescription,
     mut remote: BTreeMap<i32, RemoteDocument>,
     mut in_sync: BTreeMap<i32, Vec<i32>>,
     problems: &[Problem],
     readers: &Readers,
 ) -> TopicDocument {
-    let TopicDetails { description: topic, mut compaction, .. } = details;
     let of_partition = |problem: &Problem| {
         let (name, partition) = problem.subject.rsplit_once(':')?;
         Some(ProblemDocument {
@@ -196,7 +193,7 @@ fn found(
             .into_iter()
             .map(|p| PartitionDocument {
                 in_sync_replicas: in_sync.remove(&p.partition),
-                ..partition(compaction.remove(&p.partition), remote.remove(&p.partition), p)
+                ..partition(remote.remove(&p.partition), p)
             })
             .collect(),
         problems,
@@ -212,11 +209,7 @@ fn source(source: ConfigSource) -> &'static str {
     }
 }
 
-fn partition(
-    compaction: Option<PartitionCompaction>,
-    remote: Option<RemoteDocument>,
-    p: PartitionDescription,
-) -> PartitionDocument {
+fn partition(remote: Option<RemoteDocument>, p: PartitionDescription) -> PartitionDocument {
     let damaged = p.damaged.into_iter();
     PartitionDocument {
         partition: p.partition,
@@ -231,7 +224,7 @@ fn partition(
         damaged: damaged
             .map(|(first_offset, last_offset)| RangeDocument { first_offset, last_offset })
             .collect(),
-        compaction: compaction.map(|it| CompactionDocument {
+        compaction: p.compaction.map(|it| CompactionDocument {
             clean_end: it.clean_end,
             clean_bytes: it.clean_bytes,
             dirty_bytes: it.dirty_bytes,

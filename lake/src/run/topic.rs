@@ -27,9 +27,8 @@ pub(super) struct Topic {
 
 impl Topic {
     pub(super) async fn describe(job: &Job) -> Result<Topic, Error> {
-        let mut topics = job.client.admin().topic_details(&[&job.options.topic]).await?;
-        let details = topics.pop().expect("invariant: one result for each topic").1?;
-        let topic = details.description;
+        let mut topics = job.client.admin().describe_topics(&[&job.options.topic]).await?;
+        let topic = topics.pop().expect("invariant: one result for each topic").1?;
         let setting = |key: &str| {
             topic
                 .configs
@@ -40,7 +39,11 @@ impl Topic {
         Ok(Topic {
             id: topic.id.to_string(),
             partitions: topic.partitions.iter().map(|of| of.partition).collect(),
-            compaction: details.compaction,
+            compaction: topic
+                .partitions
+                .iter()
+                .filter_map(|of| Some((of.partition, of.compaction.clone()?)))
+                .collect(),
             delete_retention_ms: setting("delete.retention.ms").parse().ok(),
             is_compacted: setting("cleanup.policy").contains("compact"),
             is_importing: !setting(IMPORT_SOURCE).is_empty(),

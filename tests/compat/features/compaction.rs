@@ -20,8 +20,8 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
 
 async fn state(site: &Site, topic: &str) -> Value {
     let (records, admin) = (site.records(topic), site.client().await.admin());
-    let details = admin.topic_details(&[topic]).await.unwrap().remove(0).1.unwrap();
-    let exported = admin.export_from(topic, details.description.id).read(0, 0, 1 << 20).await.unwrap();
+    let described = admin.describe_topics(&[topic]).await.unwrap().remove(0).1.unwrap();
+    let exported = admin.export_from(topic, described.id).read(0, 0, 1 << 20).await.unwrap();
     json!({"records": records, "tombstones_to": exported.tombstones_to})
 }
 

@@ -73,14 +73,14 @@ impl TopicSubjects {
 
     pub(crate) async fn read_settings(&self) {
         let describe = || async {
-            let mut topics = self.client.admin().topic_details(&[&self.topic]).await?;
+            let mut topics = self.client.admin().describe_topics(&[&self.topic]).await?;
             topics.pop().expect("invariant: one result for each topic").1
         };
         // The last records of a deleted topic are decoded with its last settings.
-        let Some(details) = persist(&self.registry.outage, &[ErrorKind::NotFound], describe).await else {
+        let Some(topic) = persist(&self.registry.outage, &[ErrorKind::NotFound], describe).await else {
             return;
         };
-        let configs = &details.description.configs;
+        let configs = &topic.configs;
         let setting = |key: &str| configs.iter().find(|it| it.key == key).map_or("", |it| it.value.as_str());
         let is =
             |key: &str, values: &[&str]| values.iter().any(|value| setting(key).eq_ignore_ascii_case(value));
