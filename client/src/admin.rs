@@ -51,7 +51,7 @@ pub use group_state::{
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use losses::{HiddenTransaction, PartitionLosses};
 pub use move_rate::NodeMoveRate;
-pub use nodes::{Demotion, NodeDetails, Removal};
+pub use nodes::{Demotion, Removal};
 pub use placement::{PartitionPlacement, PinScope};
 pub use queue_delays::{WaitingJob, WaitingJobs};
 pub use queue_state::{

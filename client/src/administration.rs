@@ -40,9 +40,9 @@ pub mod transactions {
 pub mod cluster {
     pub use crate::admin::{
         BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, ClusterState,
-        Demotion, FormatLevel, HiddenTransaction, NodeDetails, NodeMoveRate, NodeScrub, NodeState,
-        PartitionLosses, PartitionPlacement, PinScope, Problem, ProblemReport, Recovery, RecoveryDetails,
-        RecoveryPlan, Removal, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
+        Demotion, FormatLevel, HiddenTransaction, NodeMoveRate, NodeScrub, NodeState, PartitionLosses,
+        PartitionPlacement, PinScope, Problem, ProblemReport, Recovery, RecoveryDetails, RecoveryPlan,
+        Removal, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
     };
     pub use crate::topic::{BrokerDescription, ClusterDescription};
 }

@@ -167,8 +167,7 @@ pub use admin::{
 #[doc(hidden)]
 pub use admin::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,
-    NodeDetails, NodeMoveRate, PartitionPlacement, PinScope, Removal, ReplicaMove, Replication,
-    ReplicationProgress,
+    NodeMoveRate, PartitionPlacement, PinScope, Removal, ReplicaMove, Replication, ReplicationProgress,
 };
 #[doc(hidden)]
 pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};

@@ -27,7 +27,7 @@ async fn state(site: &Site) -> Value {
         "dead_after_ms": status["dead_after_ms"],
         "bytes_per_second": status["bytes_per_second"],
         "pins": placements.into_iter().map(|placement| placement.pin).collect::<Value>(),
-        "name": admin.node_details().await.unwrap()[0].name,
+        "name": admin.cluster_state().await.unwrap().nodes[0].name,
     })
 }
 

@@ -228,19 +228,13 @@ mod tests {
 
     #[test]
     fn leadership_goes_to_the_first_replica_where_that_one_can_lead() {
-        let node = |node_id, up, draining| NodeState {
-            node_id,
-            address: String::new(),
-            peer_address: String::new(),
-            rack: String::new(),
-            up,
-            draining,
-            removing: false,
-            leaders: 0,
-            replicas: 0,
+        let node = |node_id, up, draining| {
+            let mut node = NodeState::default();
+            (node.node_id, node.up, node.draining) = (node_id, up, draining);
+            node
         };
-        let nodes = vec![node(1, true, false), node(2, false, false), node(3, true, true)];
-        let cluster = ClusterState { cluster_id: String::new(), control_leader: None, node_id: 1, nodes };
+        let mut cluster = ClusterState::default();
+        cluster.nodes = vec![node(1, true, false), node(2, false, false), node(3, true, true)];
         let state = |partition, first, in_step, leader_node| PartitionState {
             topic: "t".into(),
             partition,

@@ -64,7 +64,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let notes: Vec<Problem> = problems.extract_if(.., |problem| problem.is_note()).collect();
     let (mut warnings, problems) = without_harm(problems);
     if cluster.nodes.iter().all(|node| node.up) {
-        warnings.extend(admin.format_level().await?.and_then(inactive_level));
+        warnings.extend(cluster.format_level.and_then(inactive_level));
     }
     if problems.is_empty() {
         warnings.extend(restore_warnings(&admin).await);
@@ -168,12 +168,7 @@ fn without_harm(found: Vec<Problem>) -> (Vec<Problem>, Vec<Problem>) {
 async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<Problem>), Failure> {
     let cluster = admin.cluster_state().await?;
     let partitions = admin.partition_states(None, true).await?;
-    let mut successors = BTreeMap::new();
-    if cluster.nodes.iter().any(|node| !node.up) {
-        let nodes = admin.node_details().await?;
-        successors.extend(nodes.iter().filter_map(|node| Some((node.state.node_id, node.replaced_by?))));
-    }
-    let mut problems = problems(&cluster, &successors, &partitions);
+    let mut problems = problems(&cluster, &partitions);
     let reported = report(admin).await?;
     health::add_reported(&mut problems, reported.problems.into_iter().map(to_wire));
     problems.extend(health::reported_warnings(reported.warnings.into_iter().map(to_wire)));
@@ -215,12 +210,8 @@ pub(super) async fn report(admin: &Admin) -> Result<ProblemReport, caudal_client
     }
 }
 
-/// The problems and notes that show in the state of the brokers and partitions. `successors` has the brokers that were replaced.
-fn problems(
-    cluster: &ClusterState,
-    successors: &BTreeMap<i32, i32>,
-    partitions: &[PartitionState],
-) -> Vec<Problem> {
+/// The problems and notes that show in the state of the brokers and partitions.
+fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Problem> {
     let nodes = cluster.nodes.iter().map(|node| v1::NodeDescription {
         node_id: node.node_id,
         address: node.address.clone(),
@@ -231,7 +222,7 @@ fn problems(
         removing: node.removing,
         leaders: node.leaders,
         replicas: node.replicas,
-        replaced_by: successors.get(&node.node_id).copied(),
+        replaced_by: node.replaced_by,
         ..Default::default()
     });
     let replica = |replica: &ReplicaState| v1::ReplicaState {
@@ -266,21 +257,27 @@ mod tests {
     use super::*;
 
     fn node(node_id: i32) -> NodeState {
-        NodeState {
-            node_id,
-            address: String::new(),
-            peer_address: "h:7172".into(),
-            rack: String::new(),
-            up: true,
-            draining: false,
-            removing: false,
-            leaders: 0,
-            replicas: 0,
-        }
+        let mut node = NodeState::default();
+        (node.node_id, node.peer_address, node.up) = (node_id, "h:7172".into(), true);
+        node
+    }
+
+    fn down(node_id: i32) -> NodeState {
+        let mut node = node(node_id);
+        node.up = false;
+        node
+    }
+
+    fn draining(node_id: i32) -> NodeState {
+        let mut node = node(node_id);
+        node.draining = true;
+        node
     }
 
     fn cluster(nodes: Vec<NodeState>) -> ClusterState {
-        ClusterState { cluster_id: "c".into(), control_leader: Some(1), node_id: 1, nodes }
+        let mut cluster = ClusterState::default();
+        (cluster.control_leader, cluster.node_id, cluster.nodes) = (Some(1), 1, nodes);
+        cluster
     }
 
     fn partition(in_step: &[bool]) -> PartitionState {
@@ -303,15 +300,18 @@ mod tests {
     }
 
     fn kinds(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<String> {
-        problems(cluster, &BTreeMap::new(), partitions).into_iter().map(|problem| problem.kind).collect()
+        problems(cluster, partitions).into_iter().map(|problem| problem.kind).collect()
     }
 
     #[test]
     fn two_brokers_that_run_must_not_advertise_one_address() {
-        let at = |id, up, address: &str| NodeState { up, address: address.into(), ..node(id) };
+        let at = |id, up, address: &str| {
+            let mut node = node(id);
+            (node.up, node.address) = (up, address.into());
+            node
+        };
         let nodes = vec![at(1, true, "a:1"), at(2, true, "a:1"), at(3, false, "b:1"), at(4, true, "b:1")];
-        let kinds: Vec<_> =
-            problems(&cluster(nodes), &BTreeMap::new(), &[]).into_iter().map(|found| found.kind).collect();
+        let kinds: Vec<_> = problems(&cluster(nodes), &[]).into_iter().map(|found| found.kind).collect();
         assert_eq!(kinds, ["same-address", "same-address", "node-down"]);
     }
 
@@ -350,8 +350,9 @@ mod tests {
     #[test]
     fn a_drained_broker_says_what_it_still_leads() {
         let text = |leaders| {
-            let node = NodeState { draining: true, leaders, ..node(1) };
-            problems(&cluster(vec![node]), &BTreeMap::new(), &[]).remove(0).text
+            let mut node = draining(1);
+            node.leaders = leaders;
+            problems(&cluster(vec![node]), &[]).remove(0).text
         };
         assert!(text(35).starts_with("it still leads 35 partitions"));
         assert!(text(0).starts_with("it leads no partitions"));
@@ -359,13 +360,13 @@ mod tests {
 
     #[test]
     fn a_dead_broker_takes_one_row_and_its_unavailable_partitions_another() {
-        let nodes = cluster(vec![NodeState { up: false, ..node(1) }, node(2), node(3)]);
+        let mut nodes = cluster(vec![down(1), node(2), node(3)]);
         let replicated = PartitionState { leader_node: Some(2), ..partition(&[false, true, true]) };
         // As an older broker reports them: with their last leader.
         let sole = (0..5).map(|number| PartitionState { partition: number, ..partition(&[true]) });
         let partitions: Vec<_> = vec![replicated; 7].into_iter().chain(sole).collect();
 
-        let found = problems(&nodes, &BTreeMap::new(), &partitions);
+        let found = problems(&nodes, &partitions);
         assert_eq!(found.len(), 7, "JSON names every unavailable partition");
         let [down, unavailable, note] = &rows(&found)[..] else { panic!("{found:?}") };
         assert_eq!(note[..2], ["single-replica", "t"]);
@@ -373,7 +374,8 @@ mod tests {
         assert_eq!(unavailable[..2], ["no-leader", "t:0, t:1, t:2 and 2 more"]);
         assert!(unavailable[2].ends_with("start node 1"), "{unavailable:?}");
 
-        let replaced = rows(&problems(&nodes, &BTreeMap::from([(1, 3)]), &partitions));
+        nodes.nodes[0].replaced_by = Some(3);
+        let replaced = rows(&problems(&nodes, &partitions));
         assert!(replaced[0][2].starts_with("it was replaced by node 3"), "{replaced:?}");
         assert!(
             replaced[1][2].contains("cluster recover") && !replaced[1][2].contains("start"),
@@ -383,9 +385,8 @@ mod tests {
 
     #[test]
     fn each_thing_that_is_not_well_is_named() {
-        let down = NodeState { up: false, ..node(2) };
-        let draining = NodeState { draining: true, ..node(3) };
-        let gone = ClusterState { control_leader: None, ..cluster(vec![node(1), down, draining]) };
+        let mut gone = cluster(vec![node(1), down(2), draining(3)]);
+        gone.control_leader = None;
         let leaderless = PartitionState { leader_node: None, ..partition(&[false]) };
         let moving = PartitionState { moving_to: vec![1, 4], ..partition(&[true]) };
         let closed = PartitionState { closed: "damaged".into(), ..partition(&[true]) };

@@ -37,7 +37,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         control_leader: state.control_leader,
         partitions,
         answered_by: state.node_id,
-        format_level: admin.format_level().await?.map(|level| level.active),
+        format_level: state.format_level.map(|level| level.active),
     };
     if context.json {
         return context.print_json(&document);

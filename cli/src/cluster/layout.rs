@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use caudal_broker_balancer::Disk;
 use caudal_broker_balancer::plan::{Broker, Partition};
 use caudal_client::{
-    Admin, BalancerStatus, ErrorKind, NodeDetails, PartitionPlacement, PartitionState, PartitionUsage,
+    Admin, BalancerStatus, ErrorKind, NodeState, PartitionPlacement, PartitionState, PartitionUsage,
 };
 
 use crate::failure::Failure;
@@ -36,12 +36,12 @@ pub(super) fn nodes_of(state: &PartitionState) -> Vec<i32> {
     state.replicas.iter().map(|replica| replica.node_id).collect()
 }
 
-pub(super) fn brokers(nodes: &[NodeDetails], status: Option<&BalancerStatus>) -> Vec<Broker> {
+pub(super) fn brokers(nodes: &[NodeState], status: Option<&BalancerStatus>) -> Vec<Broker> {
     let disk = |id: i32| {
         let node = status?.nodes.iter().find(|node| node.node_id == id)?;
         Some(Disk { capacity: node.disk_bytes?, used: node.disk_used_bytes? })
     };
-    let brokers = nodes.iter().map(|NodeDetails { state, .. }| Broker {
+    let brokers = nodes.iter().map(|state| Broker {
         id: state.node_id,
         rack: state.rack.clone(),
         is_draining: state.draining || state.removing,
@@ -53,11 +53,11 @@ pub(super) fn brokers(nodes: &[NodeDetails], status: Option<&BalancerStatus>) ->
 /// Asks these brokers, since each knows only the sizes of its own replicas. Internal partitions count as empty.
 pub(super) async fn partitions(
     admin: &Admin,
-    nodes: &[NodeDetails],
+    nodes: &[NodeState],
     internal: bool,
 ) -> Result<Vec<SizedPartition>, Failure> {
     let mut sizes = BTreeMap::<(String, i32), u64>::new();
-    for NodeDetails { state: node, .. } in nodes {
+    for node in nodes {
         let replicas = admin.partition_usage(Some(&node.address)).await.map_err(|error| {
             let need = if error.kind() == ErrorKind::Unreachable { "all brokers must be up: " } else { "" };
             Failure::from(error).about(format_args!("{need}cannot get the sizes on node {}", node.node_id))

@@ -1,6 +1,6 @@
 //! `caudal cluster nodes`.
 
-use caudal_client::{NodeDetails, NodeState};
+use caudal_client::NodeState;
 use serde::Serialize;
 
 use super::optional;
@@ -52,30 +52,24 @@ fn word(node: &NodeState) -> &'static str {
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let nodes = admin.node_details().await?.into_iter();
-    let mut demotions = admin.demotions().await?;
+    let cluster = admin.cluster_state().await?;
     let mut releases = optional(context, admin.node_releases()).await.unwrap_or_default();
-    let nodes = nodes.map(
-        |NodeDetails { state: node, is_controller, name, replaced_by, supported_format_level, .. }| {
-            let demotion = demotions.remove(&node.node_id);
-            NodeDocument {
-                recovering: demotion.as_ref().is_some_and(|it| it.is_recovering),
-                demotion: demotion.map(|it| it.reason),
-                state: word(&node),
-                control_leader: is_controller,
-                name,
-                replaced_by,
-                release: releases.remove(&node.node_id),
-                supported_format_level,
-                node_id: node.node_id,
-                address: node.address,
-                peer_address: node.peer_address,
-                rack: Some(node.rack).filter(|rack| !rack.is_empty()),
-                leaders: node.leaders,
-                replicas: node.replicas,
-            }
-        },
-    );
+    let nodes = cluster.nodes.into_iter().map(|node| NodeDocument {
+        state: word(&node),
+        recovering: node.demotion.as_ref().is_some_and(|it| it.is_recovering),
+        demotion: node.demotion.map(|it| it.reason),
+        control_leader: cluster.control_leader == Some(node.node_id),
+        name: node.name,
+        replaced_by: node.replaced_by,
+        release: releases.remove(&node.node_id),
+        supported_format_level: node.supported_format_level,
+        node_id: node.node_id,
+        address: node.address,
+        peer_address: node.peer_address,
+        rack: Some(node.rack).filter(|rack| !rack.is_empty()),
+        leaders: node.leaders,
+        replicas: node.replicas,
+    });
     let document = Document { nodes: nodes.collect() };
     if context.json {
         return context.print_json(&document);

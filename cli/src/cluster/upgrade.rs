@@ -78,14 +78,14 @@ pub(super) async fn confirm_activation(context: &Context, admin: &Admin, yes: bo
 
 /// The controller leaves a removed broker of an older release behind once that has been down for a minute.
 pub(super) async fn wait_for_old_brokers(context: &Context, admin: &Admin) -> Result<(), Failure> {
-    let mut old = admin.node_details().await?;
-    old.retain(|it| it.state.removing && it.supported_format_level < Some(BALANCER_LEVEL));
+    let mut old = admin.cluster_state().await?.nodes;
+    old.retain(|it| it.removing && it.supported_format_level < Some(BALANCER_LEVEL));
     if old.is_empty() {
         return Ok(());
     }
     loop {
         let mut nodes = admin.balancer_status().await?.nodes;
-        nodes.retain(|node| old.iter().any(|it| it.state.node_id == node.node_id));
+        nodes.retain(|node| old.iter().any(|it| it.node_id == node.node_id));
         let shortest = nodes.iter().filter_map(|node| node.down_for).min();
         match shortest.and_then(|down| Duration::from_millis(STABLE_MS).checked_sub(down)) {
             Some(remaining) => pause_for_dead_brokers(context, remaining).await,

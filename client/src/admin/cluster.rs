@@ -4,11 +4,12 @@ use caudal_proto::rpc::Method;
 use caudal_proto::{methods, v1 as wire};
 use prost::Message;
 
-use crate::admin::Admin;
+use crate::admin::{Admin, Demotion, FormatLevel};
 use crate::error::{Error, ErrorKind};
 
 /// A cluster, as one of its brokers sees it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ClusterState {
     /// Its id.
     pub cluster_id: String,
@@ -18,10 +19,13 @@ pub struct ClusterState {
     pub node_id: i32,
     /// Its brokers, by number.
     pub nodes: Vec<NodeState>,
+    /// `None` if the broker that responded does not report it.
+    pub format_level: Option<FormatLevel>,
 }
 
 /// A broker of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NodeState {
     /// Its node id.
     pub node_id: i32,
@@ -41,6 +45,14 @@ pub struct NodeState {
     pub leaders: u32,
     /// Replicas that it has.
     pub replicas: u32,
+    /// Its `node.name`.
+    pub name: Option<String>,
+    /// The new broker that has its peer address or name, and takes over its replicas.
+    pub replaced_by: Option<i32>,
+    /// The newest format level that it supported when it last ran.
+    pub supported_format_level: Option<u32>,
+    /// Why it is demoted, if it is.
+    pub demotion: Option<Demotion>,
 }
 
 /// A partition, and the state of its replicas according to the last report of its leader.
@@ -148,7 +160,9 @@ impl Admin {
     pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
         let call = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {});
         let answer = call.await?;
+        let level = FormatLevel { active: answer.format_level, supported: answer.supported_format_level };
         Ok(ClusterState {
+            format_level: (level.active > 0).then_some(level),
             cluster_id: answer.cluster_id,
             control_leader: answer.control_leader,
             node_id: answer.node_id,
@@ -345,7 +359,7 @@ impl Admin {
     }
 }
 
-pub(super) fn node_state(node: wire::NodeDescription) -> NodeState {
+fn node_state(node: wire::NodeDescription) -> NodeState {
     NodeState {
         node_id: node.node_id,
         address: node.address,
@@ -356,6 +370,10 @@ pub(super) fn node_state(node: wire::NodeDescription) -> NodeState {
         removing: node.removing,
         leaders: node.leaders,
         replicas: node.replicas,
+        name: non_empty(node.name),
+        replaced_by: node.replaced_by,
+        supported_format_level: Some(node.supported_format_level).filter(|level| *level > 0),
+        demotion: non_empty(node.demotion).map(|reason| Demotion { reason, is_recovering: node.recovering }),
     }
 }
 

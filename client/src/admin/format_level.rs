@@ -16,16 +16,6 @@ pub struct FormatLevel {
 }
 
 impl Admin {
-    /// The cluster's format level; `None` if the broker that responds is older than release 0.4.0.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn format_level(&self) -> Result<Option<FormatLevel>, Error> {
-        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
-        let (active, supported) = (cluster.format_level, cluster.supported_format_level);
-        Ok((active > 0).then_some(FormatLevel { active, supported }))
-    }
-
     /// Activates the supported format level, which cannot be undone, and returns the levels as they were before. With
     /// `validate_only`, only checks whether that is possible.
     ///

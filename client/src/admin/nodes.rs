@@ -1,29 +1,13 @@
-//! The identities and releases of brokers, and removals that are blocked or cancelled.
+//! The demotions and releases of brokers, and removals that are blocked or cancelled.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_proto::{methods, v1 as wire};
 
-use super::cluster::{NodeState, node_state, non_empty};
+use super::cluster::non_empty;
 use crate::admin::Admin;
 use crate::error::Error;
-
-/// A broker, with the details that are reported from release 0.4.0 on.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct NodeDetails {
-    /// Its addresses and state.
-    pub state: NodeState,
-    /// Whether it leads the control partition.
-    pub is_controller: bool,
-    /// Its `node.name`.
-    pub name: Option<String>,
-    /// The new broker that has its peer address or name, and takes over its replicas.
-    pub replaced_by: Option<i32>,
-    /// The newest format level that it supported when it last ran.
-    pub supported_format_level: Option<u32>,
-}
 
 /// A broker that leads only the partitions which no other broker can lead.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,32 +37,13 @@ pub struct Removal {
 }
 
 impl Admin {
-    /// The brokers, as one of them sees them.
-    ///
-    /// # Errors
-    /// The call failed.
-    pub async fn node_details(&self) -> Result<Vec<NodeDetails>, Error> {
-        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
-        let nodes = cluster.nodes.into_iter().map(|node| NodeDetails {
-            is_controller: cluster.control_leader == Some(node.node_id),
-            name: non_empty(node.name.clone()),
-            replaced_by: node.replaced_by,
-            supported_format_level: Some(node.supported_format_level).filter(|level| *level > 0),
-            state: node_state(node),
-        });
-        Ok(nodes.collect())
-    }
-
     /// The demoted brokers, by node id. Brokers before release 0.6.0 report none.
     ///
     /// # Errors
     /// The call failed.
     pub async fn demotions(&self) -> Result<BTreeMap<i32, Demotion>, Error> {
-        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
-        let demoted = cluster.nodes.into_iter().filter(|node| !node.demotion.is_empty());
-        Ok(demoted
-            .map(|node| (node.node_id, Demotion { reason: node.demotion, is_recovering: node.recovering }))
-            .collect())
+        let nodes = self.cluster_state().await?.nodes;
+        Ok(nodes.into_iter().filter_map(|node| Some((node.node_id, node.demotion?))).collect())
     }
 
     /// The brokers that have not confirmed all earlier changes of topics, users and ACLs, after a wait of up to 2 s. Call it

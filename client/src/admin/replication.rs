@@ -13,7 +13,7 @@ use caudal_proto::v1::Reason;
 
 pub use self::plan::ReplicaMove;
 use self::plan::{Stage, nodes_of, stage, takes_replicas};
-use super::{Admin, NodeDetails, PartitionPlacement};
+use super::{Admin, NodeState, PartitionPlacement};
 use crate::clock;
 use crate::config::{
     REPLICATION_DOWN_GRACE, REPLICATION_PATIENCE, REPLICATION_PAUSE, REPLICATION_PAUSE_PER_POLL,
@@ -166,11 +166,12 @@ impl Replication {
 
     /// Replaces the pending moves with a plan for the cluster's current state.
     async fn plan(&mut self) -> Result<(), Error> {
-        self.moves_pin = self.admin.format_level().await?.is_some_and(|level| level.active >= PINS_LEVEL);
+        self.moves_pin =
+            self.admin.cluster_state().await?.format_level.is_some_and(|level| level.active >= PINS_LEVEL);
         let deadline = clock::now() + REPLICATION_DOWN_GRACE;
         let plan = loop {
             let survey = survey::collect(&self.admin, self.topics.as_ref(), self.replicas).await?;
-            let has_outage = survey.nodes.iter().any(|node| !node.state.up);
+            let has_outage = survey.nodes.iter().any(|node| !node.up);
             match plan::plan(&survey, self.topics.as_ref(), self.replicas) {
                 Err(_) if has_outage && clock::now() < deadline => {
                     tokio::time::sleep(REPLICATION_PAUSE).await
@@ -186,13 +187,13 @@ impl Replication {
 
     async fn step(&mut self) -> Result<Option<ReplicationProgress>, Error> {
         let began = clock::now();
-        let nodes = self.admin.node_details().await?;
+        let nodes = self.admin.cluster_state().await?.nodes;
         let placements = self.admin.partition_placements(None, false).await?;
         self.pause = self.pause.max((clock::now() - began) * REPLICATION_PAUSE_PER_POLL);
 
         let is_current = self.check_moves(&nodes, &placements)?;
         let mut down_nodes: Vec<i32> =
-            nodes.iter().filter(|node| !node.state.up).map(|node| node.state.node_id).collect();
+            nodes.iter().filter(|node| !node.up).map(|node| node.node_id).collect();
         if is_current && !self.pending.is_empty() {
             self.start_moves(&down_nodes).await?;
         } else {
@@ -205,11 +206,7 @@ impl Replication {
     }
 
     /// Removes the moves that have finished. Returns whether the others still fit the cluster's state.
-    fn check_moves(
-        &mut self,
-        nodes: &[NodeDetails],
-        placements: &[PartitionPlacement],
-    ) -> Result<bool, Error> {
+    fn check_moves(&mut self, nodes: &[NodeState], placements: &[PartitionPlacement]) -> Result<bool, Error> {
         let by_name: BTreeMap<(&str, i32), &PartitionPlacement> =
             placements.iter().map(|it| ((it.state.topic.as_str(), it.state.partition), it)).collect();
         let mut is_current = true;
@@ -295,12 +292,10 @@ impl Replication {
 }
 
 /// Whether the partition is where it was when its move was planned, and the brokers still accept that move.
-fn can_start(planned: &ReplicaMove, placement: &PartitionPlacement, nodes: &[NodeDetails]) -> bool {
+fn can_start(planned: &ReplicaMove, placement: &PartitionPlacement, nodes: &[NodeState]) -> bool {
     let accepts = |id: &i32| {
-        let node = nodes.iter().find(|node| node.state.node_id == *id);
-        node.is_some_and(
-            |node| if planned.from.contains(id) { !node.state.removing } else { takes_replicas(node) },
-        )
+        let node = nodes.iter().find(|node| node.node_id == *id);
+        node.is_some_and(|node| if planned.from.contains(id) { !node.removing } else { takes_replicas(node) })
     };
     nodes_of(placement) == planned.from && planned.to.iter().all(accepts)
 }

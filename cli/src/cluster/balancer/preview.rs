@@ -44,9 +44,9 @@ impl Preview {
         status: &BalancerStatus,
         pins_all: bool,
     ) -> Result<Preview, Failure> {
-        let mut nodes = admin.node_details().await?;
+        let mut nodes = admin.cluster_state().await?.nodes;
         let mut brokers = layout::brokers(&nodes, Some(status));
-        let down: Vec<i32> = nodes.extract_if(.., |it| !it.state.up).map(|it| it.state.node_id).collect();
+        let down: Vec<i32> = nodes.extract_if(.., |it| !it.up).map(|it| it.node_id).collect();
         brokers.iter_mut().for_each(|it| it.is_draining |= down.contains(&it.id));
         let sized = layout::partitions(admin, &nodes, true).await?;
         let mut partitions: Vec<Partition> = sized.iter().map(|it| it.for_planner(true)).collect();

@@ -94,7 +94,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if args.cancel {
         return run_cancel(context, &admin).await;
     }
-    let has_balancer = admin.format_level().await?.is_some_and(|level| level.active >= BALANCER_LEVEL);
+    let has_balancer =
+        admin.cluster_state().await?.format_level.is_some_and(|level| level.active >= BALANCER_LEVEL);
     let work = rebalance(context, &admin, &args, has_balancer);
     let has_moved = if has_balancer && !args.dry_run {
         automatic::hold(context, &admin, work).await?
@@ -114,9 +115,9 @@ async fn rebalance(
     args: &Args,
     has_balancer: bool,
 ) -> Result<bool, Failure> {
-    let nodes = admin.node_details().await?;
-    if let Some(node) = nodes.iter().find(|node| node.state.removing || node.replaced_by.is_some()) {
-        let line = format!("node {} is being removed: rebalance when that has finished", node.state.node_id);
+    let nodes = admin.cluster_state().await?.nodes;
+    if let Some(node) = nodes.iter().find(|node| node.removing || node.replaced_by.is_some()) {
+        let line = format!("node {} is being removed: rebalance when that has finished", node.node_id);
         return Err(Failure::refused(line));
     }
     // Before the partitions, so that those include the last moves that the controller has started.

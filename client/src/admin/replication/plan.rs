@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::survey::Survey;
-use crate::admin::{NodeDetails, PartitionPlacement};
+use crate::admin::{NodeState, PartitionPlacement};
 use crate::config::REPLICATION_WEIGHT_MIN;
 use crate::error::{Error, ErrorKind};
 
@@ -61,8 +61,8 @@ pub(super) fn nodes_of(placement: &PartitionPlacement) -> Vec<i32> {
     placement.state.replicas.iter().map(|replica| replica.node_id).collect()
 }
 
-pub(super) fn takes_replicas(node: &NodeDetails) -> bool {
-    !node.state.draining && !node.state.removing && node.replaced_by.is_none()
+pub(super) fn takes_replicas(node: &NodeState) -> bool {
+    !node.draining && !node.removing && node.replaced_by.is_none()
 }
 
 #[derive(Debug)]
@@ -128,7 +128,7 @@ pub(super) fn plan(
 
 /// A broker, with what it will hold when the planned moves have finished.
 struct Broker<'a> {
-    node: &'a NodeDetails,
+    node: &'a NodeState,
     free_bytes: Option<u64>,
     load: u64,
     leaders: u64,
@@ -139,7 +139,7 @@ struct Broker<'a> {
 impl Broker<'_> {
     /// Why it cannot accept a new replica of this size.
     fn obstacle(&self, bytes: u64) -> Option<&'static str> {
-        if !self.node.state.up {
+        if !self.node.up {
             Some("is down")
         } else if !takes_replicas(self.node) {
             Some("is draining or being removed")
@@ -159,13 +159,13 @@ impl<'a> Brokers<'a> {
         for node in &survey.nodes {
             let broker = Broker {
                 node,
-                free_bytes: survey.free_bytes.get(&node.state.node_id).copied(),
+                free_bytes: survey.free_bytes.get(&node.node_id).copied(),
                 load: 0,
                 leaders: 0,
                 replicas_by_topic: BTreeMap::new(),
                 leaders_by_topic: BTreeMap::new(),
             };
-            brokers.insert(node.state.node_id, broker);
+            brokers.insert(node.node_id, broker);
         }
         Brokers(brokers)
     }
@@ -201,7 +201,7 @@ impl<'a> Brokers<'a> {
             )
         };
         for node in &from {
-            let state = self.0.get(node).map(|broker| &broker.node.state);
+            let state = self.0.get(node).map(|broker| broker.node);
             if !state.is_some_and(|state| state.up && !state.removing) {
                 return Err(reject(format!(
                     "its replica on node {node} is down or being removed; try again when `caudal cluster health` succeeds"
@@ -227,11 +227,11 @@ impl<'a> Brokers<'a> {
     /// Prefers a new rack, then the fewest replicas of the topic, then the lowest load.
     fn choose_replica(&self, topic: &str, chosen: &[i32], bytes: u64) -> Option<i32> {
         let racks: Vec<&String> =
-            chosen.iter().filter_map(|node| self.0.get(node)).map(|broker| &broker.node.state.rack).collect();
+            chosen.iter().filter_map(|node| self.0.get(node)).map(|broker| &broker.node.rack).collect();
         let eligible =
             self.0.iter().filter(|(node, broker)| !chosen.contains(node) && broker.obstacle(bytes).is_none());
         let best = eligible.min_by_key(|(_, broker)| {
-            let rack = &broker.node.state.rack;
+            let rack = &broker.node.rack;
             let shared = racks.iter().filter(|other| !rack.is_empty() && **other == rack).count();
             (shared, broker.replicas_by_topic.get(topic).copied(), broker.load)
         });
@@ -242,7 +242,7 @@ impl<'a> Brokers<'a> {
     fn choose_leader(&self, topic: &str, to: &[i32]) -> usize {
         let cost = |position: &usize| {
             let broker = &self.0[&to[*position]];
-            (broker.node.state.draining, broker.leaders_by_topic.get(topic).copied(), broker.leaders)
+            (broker.node.draining, broker.leaders_by_topic.get(topic).copied(), broker.leaders)
         };
         (0..to.len()).min_by_key(cost).unwrap_or_default()
     }

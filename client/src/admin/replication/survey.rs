@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::{Stage, is_selected, stage};
-use crate::admin::{Admin, NodeDetails, PartitionPlacement};
+use crate::admin::{Admin, NodeState, PartitionPlacement};
 use crate::config::{REPLICATION_RESERVE_BYTES, REPLICATION_RESERVE_PERCENT};
 use crate::error::{Error, ErrorKind};
 
 /// The state of a cluster.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
-    pub(super) nodes: Vec<NodeDetails>,
+    pub(super) nodes: Vec<NodeState>,
     /// The partitions of all topics except internal ones.
     pub(super) placements: Vec<PartitionPlacement>,
     /// The size of each partition on each broker that is up. Empty if no partition needs to move.
@@ -30,7 +30,7 @@ pub(super) async fn collect(
         status => status?.nodes,
     };
     let mut survey = Survey {
-        nodes: admin.node_details().await?,
+        nodes: admin.cluster_state().await?.nodes,
         placements: admin.partition_placements(None, false).await?,
         ..Survey::default()
     };
@@ -47,7 +47,7 @@ pub(super) async fn collect(
         return Ok(survey);
     }
     // Each broker knows only the sizes of its own replicas.
-    for node in survey.nodes.iter().map(|node| &node.state).filter(|node| node.up && node.replicas > 0) {
+    for node in survey.nodes.iter().filter(|node| node.up && node.replicas > 0) {
         let usage = admin.partition_usage(Some(&node.address)).await;
         let usage = usage
             .map_err(|error| error.about(format_args!("cannot get the sizes on node {}", node.node_id)))?;

@@ -1,26 +1,15 @@
 //! Tests of the choice of brokers and leaders.
 
 use super::*;
-use crate::admin::{NodeState, PartitionState, ReplicaState};
+use crate::admin::{PartitionState, ReplicaState};
 
 /// Brokers in these racks, numbered from 1, and a topic whose partitions are all on the first.
 fn grown(racks: &[&str], partitions: i32) -> Survey {
-    let node = |(node_id, rack): (i32, &&str)| NodeDetails {
-        state: NodeState {
-            node_id,
-            address: String::new(),
-            peer_address: String::new(),
-            rack: (*rack).to_owned(),
-            up: true,
-            draining: false,
-            removing: false,
-            leaders: 0,
-            replicas: 0,
-        },
-        is_controller: false,
-        name: None,
-        replaced_by: None,
-        supported_format_level: None,
+    let node = |(node_id, rack): (i32, &&str)| NodeState {
+        node_id,
+        rack: (*rack).to_owned(),
+        up: true,
+        ..NodeState::default()
     };
     Survey {
         nodes: (1..).zip(racks).map(node).collect(),
@@ -73,9 +62,9 @@ fn racks_count_more_than_balance() {
 #[test]
 fn brokers_that_cannot_accept_a_replica_are_avoided_and_named() {
     let mut survey = grown(&[""; 7], 2);
-    survey.nodes[1].state.up = false;
-    survey.nodes[2].state.draining = true;
-    survey.nodes[3].state.removing = true;
+    survey.nodes[1].up = false;
+    survey.nodes[2].draining = true;
+    survey.nodes[3].removing = true;
     survey.nodes[4].replaced_by = Some(7);
     assert_eq!(targets(&survey), [[1, 6, 7], [6, 7, 1]]);
 
@@ -86,7 +75,7 @@ fn brokers_that_cannot_accept_a_replica_are_avoided_and_named() {
     assert!(text.contains("t:1 3 replicas: node 2 is down, node 3 is draining"), "{text}");
     assert!(text.contains("node 7 has too little disk space"), "{text}");
 
-    survey.nodes[0].state.up = false;
+    survey.nodes[0].up = false;
     assert!(rejection(&survey).contains("its replica on node 1 is down"));
 }
 
@@ -96,7 +85,7 @@ fn a_pinned_partition_keeps_its_leader_and_a_draining_broker_leads_nothing() {
     survey.placements[1].pin = Some("replicas".into());
     assert_eq!(targets(&survey)[1][0], 1);
     survey.placements[1].pin = None;
-    survey.nodes[0].state.draining = true;
+    survey.nodes[0].draining = true;
     assert!(targets(&survey).iter().all(|to| to[0] != 1 && to.contains(&1)));
 }
 
