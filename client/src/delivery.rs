@@ -21,6 +21,7 @@ use crate::topic::TopicId;
 
 /// A replica, and its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Replica {
     /// The node that has it.
     pub node_id: i32,
@@ -30,6 +31,7 @@ pub struct Replica {
 
 /// What was known of a batch when the broker acknowledged it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct BatchReceipt {
     /// The topic's name.
     pub topic: Arc<str>,
@@ -102,6 +104,7 @@ fn replicas(replicas: &[wire::ReplicaRef]) -> Vec<Replica> {
 
 /// The acknowledgement of one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Receipt {
     /// The record's offset, if it is known: see [`BatchReceipt::base_offset`].
     pub offset: Option<i64>,

@@ -77,9 +77,9 @@
 //! ```
 //!
 //! # Compatibility
-//! A program that compiles today also compiles with every later release, and behaves the same. Structs get no new public fields
-//! and enums no new variants, except [`Reason`] and types that are marked `non_exhaustive`. So a struct literal may name every
-//! field, and a match needs no fallback. New settings are added as methods of the builders, which have all settings:
+//! A program that uses what the manual and the examples show keeps working in later releases, unless the changelog has an upgrade
+//! step for it. Other items may change, and the changelog lists those that are removed. Results can gain fields, and enums other
+//! than [`ErrorKind`] can gain variants. New settings are added as methods of the builders, which have all settings:
 //! [`Client::builder`], [`Client::producer`], [`Client::consumer`] (including those of its group) and [`Admin::new_topic`].
 
 // These modules make decisions and do no input or output; time and random numbers are arguments: `batcher`, `partitioner`,

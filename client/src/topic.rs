@@ -45,6 +45,7 @@ impl NewTopic {
 
 /// A created topic; in a dry run, one that would be created.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CreatedTopic {
     /// The name.
     pub name: String,
@@ -69,6 +70,7 @@ pub struct CreateOptions {
 
 /// A deleted topic; in a dry run, one that would be deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct DeletedTopic {
     /// The name.
     pub name: String,
@@ -80,6 +82,7 @@ pub struct DeletedTopic {
 
 /// A topic in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TopicSummary {
     /// The name.
     pub name: String,
@@ -204,6 +207,7 @@ impl TopicAlteration {
 
 /// A configuration value that changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConfigChange {
     /// The key.
     pub key: String,
@@ -224,6 +228,7 @@ pub enum TrimBefore {
 
 /// A trimmed partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TrimmedPartition {
     /// The partition number.
     pub partition: i32,
@@ -246,6 +251,7 @@ pub enum OffsetSpec {
 
 /// An offset that was looked up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ListedOffset {
     /// `None` if no record is as new as the requested time.
     pub offset: Option<i64>,
@@ -263,6 +269,7 @@ pub type EachPartition<T> = Vec<(i32, Result<T, Error>)>;
 
 /// A cluster, as clients see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ClusterDescription {
     /// The random id that the cluster got when it was created.
     pub cluster_id: String,
@@ -274,6 +281,7 @@ pub struct ClusterDescription {
 
 /// A broker, as clients see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct BrokerDescription {
     /// The partition number.
     pub node_id: i32,

@@ -127,7 +127,7 @@ pub(super) async fn judge(admin: &Admin, planned: Vec<Planned<'_>>) -> Warnings 
 /// The records that one topic loses, and the warning that its keys move.
 async fn judge_topic(admin: &Admin, planned: &Planned<'_>) -> (Option<Loss>, Option<String>) {
     let mut change = settings(planned.topic);
-    for ConfigChange { key, before, after } in planned.changes {
+    for ConfigChange { key, before, after, .. } in planned.changes {
         change.alter(key, before, after);
     }
     if !change.retains_less() && !planned.adds_partitions {

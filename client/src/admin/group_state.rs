@@ -31,6 +31,7 @@ pub enum GroupState {
 
 /// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupSummary {
     /// Its name.
     pub name: String,
@@ -64,6 +65,7 @@ pub struct TopicPartitions {
 
 /// Everything about a group.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct GroupDescription {
     /// The same as in a list of groups.
     pub summary: GroupSummary,
@@ -79,6 +81,7 @@ pub struct GroupDescription {
 
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupMember {
     /// Its id.
     pub id: String,
@@ -137,6 +140,7 @@ pub struct GroupPartition {
 
 /// Why a group is in its present state.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupExplanation {
     /// One paragraph for people.
     pub text: String,
@@ -177,6 +181,7 @@ pub struct SoughtPartition {
 
 /// A deleted group; in a dry run, one that would be deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct DeletedGroup {
     /// Its name.
     pub name: String,
