@@ -1,5 +1,4 @@
-//! The arguments and results of the methods of [`Admin`](crate::Admin), by subject. Each name is also available at the crate's
-//! root.
+//! The arguments and results of the methods of [`Admin`](crate::Admin), by subject.
 
 /// Topics, partitions, their settings and their offsets.
 pub mod topics {

@@ -127,7 +127,7 @@ mod typed;
 mod unreached;
 
 pub use admin::Admin;
-pub use admin::schemas::SchemaRegistry;
+pub use admin::schemas::{SchemaDefinition, SchemaRegistry};
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
@@ -147,54 +147,3 @@ pub use transaction::{
 };
 #[cfg(feature = "schemas")]
 pub use typed::{RecordDecoder, RecordSchema};
-
-// These paths are as stable as the others. They are hidden only so that the documentation lists them in `administration`.
-#[doc(hidden)]
-pub use admin::schemas::{
-    ImportedSchemas, RegisteredSchema, RemoteSchemas, ResolvedSchema, SchemaCheck, SchemaDefinition,
-    SchemaExport, SchemaImport, SchemaIncompatibility, SchemaReference, SchemaRegistration, SchemaSettings,
-    SchemaSubject, SchemaVersion, SubjectList,
-};
-#[doc(hidden)]
-pub use admin::{
-    AccessExplanation, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
-    GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
-    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, ProblemReport,
-    Quota, Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule,
-    SaslPlaintext, SeekTo, SoughtPartition, ToleratedClient, TopicBuilder, TopicPartitions,
-    TransactionDescription, TransactionList, TransactionState, User, UserBuilder, UserKey,
-};
-#[doc(hidden)]
-pub use admin::{
-    BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, Demotion,
-    NodeMoveRate, PartitionPlacement, PinScope, Removal, ReplicaMove, Replication, ReplicationProgress,
-};
-#[doc(hidden)]
-pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-#[doc(hidden)]
-pub use admin::{
-    Discarded, ExportedBatches, FormatLevel, HiddenTransaction, PartitionLosses, PartitionStorage,
-    TopicExport,
-};
-#[doc(hidden)]
-pub use admin::{PartitionSize, TopicGroups, TopicSize};
-#[doc(hidden)]
-pub use admin::{
-    Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueForwarding,
-    QueueHolder, QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueReport, QueueTopic,
-    QueueTotals, Redriven, WaitingJob, WaitingJobs,
-};
-#[doc(hidden)]
-pub use admin::{
-    RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
-    RemoteVerification,
-};
-#[doc(hidden)]
-pub use caudal_proto::secret::Secret;
-#[doc(hidden)]
-pub use topic::{
-    BrokerDescription, ClusterDescription, ConfigChange, ConfigEntry, ConfigSource, CreateOptions,
-    CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction,
-    PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore,
-    TrimmedPartition,
-};

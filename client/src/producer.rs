@@ -178,7 +178,7 @@ impl Producer {
     }
 
     /// Like [`Producer::send`], for a record that is delivered later. Its topic must be an input of a queue that was created with
-    /// [`QueueBuilder::forward_to`](crate::QueueBuilder::forward_to). The record appears in that queue's target at `time`, or
+    /// [`QueueBuilder::forward_to`](crate::administration::queues::QueueBuilder::forward_to). The record appears in that queue's target at `time`, or
     /// immediately if that has passed. The [`Delivery`] confirms that the record is stored, and does not wait until then.
     ///
     /// ```no_run

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use caudal_client::{Client, QueueOffset, QueuePosition};
+use caudal_client::Client;
+use caudal_client::administration::queues::{QueueOffset, QueuePosition};
 use serde_json::{Value, json};
 
 use crate::compat::archives;

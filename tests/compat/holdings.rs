@@ -15,7 +15,9 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use caudal_client::{Admin, Client, GroupSummary, PartitionState, TopicDescription};
+use caudal_client::administration::groups::GroupSummary;
+use caudal_client::administration::topics::{PartitionState, TopicDescription};
+use caudal_client::{Admin, Client};
 use caudal_harness::wait;
 use caudal_proto::batch::{self, Header};
 

@@ -1,7 +1,7 @@
 //! Groups of Kafka clients, in both protocols: their members continue after an upgrade without joining again.
 
 use bytes::Bytes;
-use caudal_client::GroupDescription;
+use caudal_client::administration::groups::GroupDescription;
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription, Topic};
 use caudal_kafka::messages::{consumer_group_heartbeat, heartbeat, join_group, offset_commit, sync_group};
 use caudal_kafka::{ErrorCode, Output, Request, read_response};

@@ -1,7 +1,8 @@
 //! Record batches as they travel, taken from a partition's leader and given to it byte for byte.
 
 use bytes::Bytes;
-use caudal_client::{Client, OffsetSpec};
+use caudal_client::Client;
+use caudal_client::administration::topics::OffsetSpec;
 use caudal_harness::wait;
 use caudal_proto::batch;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use caudal_client::{Admin, NewRecord, PartitionStorage};
+use caudal_client::administration::storage::PartitionStorage;
+use caudal_client::{Admin, NewRecord};
 use caudal_harness::wait;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;

@@ -1,7 +1,9 @@
 //! Import mode through the SDK: offsets are kept, and nothing else writes to the topic until the import is finished.
 
 use bytes::Bytes;
-use caudal_client::{Error, IMPORT_SOURCE, Reason, TopicAlteration, TrimBefore};
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::{TopicAlteration, TrimBefore};
+use caudal_client::{Error, Reason};
 use caudal_harness::wait;
 use caudal_proto::batch::{self, Builder, Codec, Producer};
 use caudal_proto::v1::{self, FetchFormat};

@@ -84,7 +84,10 @@ impl Site {
             let configs = admin.describe_topics(&[name]).await.unwrap().remove(0).1.unwrap().configs;
             lines.extend(configs.iter().map(|config| format!("{name} {}={}", config.key, config.value)));
             let partitions: Vec<i32> = (0..topic.partitions).collect();
-            for spec in [caudal_client::OffsetSpec::Start, caudal_client::OffsetSpec::End] {
+            for spec in [
+                caudal_client::administration::topics::OffsetSpec::Start,
+                caudal_client::administration::topics::OffsetSpec::End,
+            ] {
                 let listed = admin.list_offsets(name, &partitions, spec).await.unwrap();
                 lines.extend(
                     listed.into_iter().map(|(_, it)| format!("{name} {spec:?} {:?}", it.unwrap().offset)),

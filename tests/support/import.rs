@@ -1,7 +1,8 @@
 //! A topic in import mode, and batches for it.
 
 use bytes::Bytes;
-use caudal_client::{Client, Error, IMPORT_SOURCE, ImportedLog, NewRecord, Start, TopicImport};
+use caudal_client::administration::storage::{IMPORT_SOURCE, ImportedLog, TopicImport};
+use caudal_client::{Client, Error, NewRecord, Start};
 use caudal_harness::{Cluster, Fixture, wait};
 use caudal_proto::batch::{self, Builder, Codec, Producer, Unpacked};
 

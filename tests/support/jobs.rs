@@ -3,7 +3,8 @@
 use std::ops::Deref;
 
 use crate::sdk;
-use caudal_client::{Client, NewRecord, QueueDescription, QueueMessage, QueueReceiver, Record, Start};
+use caudal_client::administration::queues::QueueDescription;
+use caudal_client::{Client, NewRecord, QueueMessage, QueueReceiver, Record, Start};
 use caudal_harness::wait::{self, done};
 use caudal_harness::{Broker, Fixture};
 

@@ -1,6 +1,6 @@
 //! Schemas and a registry with some history, for the tests of the CLI, backups and migrations.
 
-use caudal_client::SchemaExport;
+use caudal_client::administration::schemas::SchemaExport;
 use caudal_harness::Broker;
 
 use crate::sdk;

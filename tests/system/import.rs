@@ -1,6 +1,7 @@
 //! Import mode in a cluster.
 
-use caudal_client::{NewOffset, Reason, SeekTo, TopicPartitions};
+use caudal_client::administration::groups::{SeekTo, TopicPartitions};
+use caudal_client::{NewOffset, Reason};
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::{self};

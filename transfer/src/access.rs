@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use caudal_client::{Admin, Error, Quota, Rule, User};
+use caudal_client::administration::access::{Quota, Rule, User};
+use caudal_client::{Admin, Error};
 
 /// The user of an ACL that applies to all users.
 pub(crate) const EVERY_USER: &str = "*";

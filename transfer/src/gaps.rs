@@ -2,7 +2,7 @@
 //!
 //! Outside tools compute consumer lag by subtracting offsets, so a group that has read everything before a gap is moved past it.
 
-use caudal_client::TopicExport;
+use caudal_client::administration::storage::TopicExport;
 use caudal_proto::batch::Header;
 
 /// An offset from which a consumer receives the same records as from `offset`: the end of a gap that begins there, if any.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, Error, ErrorKind, Queue, QueueBuilder, QueueDescription, QueueOwner, Reason};
+use caudal_client::administration::queues::{Queue, QueueBuilder, QueueDescription, QueueOwner};
+use caudal_client::{Admin, Error, ErrorKind, Reason};
 
 /// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
 pub(crate) const REDRIVE: &str = "caudal.redrive";

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Error, ErrorKind, SchemaReference};
+use caudal_client::administration::schemas::SchemaReference;
+use caudal_client::{Error, ErrorKind};
 use serde::{Deserialize, Serialize};
 
 /// A broker without a registry has no schemas.

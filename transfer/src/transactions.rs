@@ -1,6 +1,7 @@
 //! Finds the transactions that keep a copy from reaching the end of a partition.
 
-use caudal_client::{Admin, TransactionDescription};
+use caudal_client::Admin;
+use caudal_client::administration::transactions::TransactionDescription;
 
 /// The transactions that were unfinished at one moment. Those that the user may not describe are missing.
 #[derive(Debug, Default)]

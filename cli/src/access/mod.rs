@@ -2,7 +2,7 @@
 
 mod rights;
 
-use caudal_client::{Resource, Rule};
+use caudal_client::administration::access::{Resource, Rule};
 use clap::Subcommand;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use caudal_client::{Operation, Resource, Rule};
+use caudal_client::administration::access::{Operation, Resource, Rule};
 
 use crate::escape::shell_word;
 use crate::failure::Failure;

@@ -1,6 +1,7 @@
 //! The topic of a run: a given one, or one that is created for the run and deleted after it.
 
-use caudal_client::{Admin, NewTopic, OffsetSpec};
+use caudal_client::Admin;
+use caudal_client::administration::topics::{NewTopic, OffsetSpec};
 
 use super::sender::Sent;
 use crate::context::Context;

@@ -1,6 +1,6 @@
 //! `caudal cluster accept-loss`.
 
-use caudal_client::{HiddenTransaction, PartitionLosses};
+use caudal_client::administration::cluster::{HiddenTransaction, PartitionLosses};
 use serde::Serialize;
 
 use super::lost_offsets;

@@ -1,6 +1,7 @@
 //! `caudal cluster move`, `move-cancel`, `transfer-leader`, `balance`, `drain`, `undrain`.
 
-use caudal_client::{ClusterState, PartitionState};
+use caudal_client::administration::cluster::ClusterState;
+use caudal_client::administration::topics::PartitionState;
 use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};
@@ -222,7 +223,8 @@ pub(super) async fn run_drain(context: &Context, node: i32, drain: bool) -> Resu
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::{NodeState, ReplicaState};
+    use caudal_client::administration::cluster::NodeState;
+    use caudal_client::administration::topics::ReplicaState;
 
     use super::*;
 

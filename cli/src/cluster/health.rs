@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use caudal_client::{
-    Admin, ClusterState, ErrorKind, FormatLevel, PartitionState, ProblemReport, ReplicaState,
-};
+use caudal_client::administration::cluster::{ClusterState, FormatLevel, ProblemReport};
+use caudal_client::administration::topics::{PartitionState, ReplicaState};
+use caudal_client::{Admin, ErrorKind};
 use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
 use caudal_proto::v1;
@@ -192,12 +192,14 @@ pub(crate) fn warn_of_leaderless(context: &Context, partitions: usize) {
     }
 }
 
-fn to_wire(one: caudal_client::Problem) -> v1::Problem {
+fn to_wire(one: caudal_client::administration::cluster::Problem) -> v1::Problem {
     v1::Problem { node_id: one.node_id, kind: one.kind, subject: one.subject, text: one.text }
 }
 
 /// The problems that brokers have found on themselves.
-pub(crate) async fn told(admin: &Admin) -> Result<Vec<caudal_client::Problem>, caudal_client::Error> {
+pub(crate) async fn told(
+    admin: &Admin,
+) -> Result<Vec<caudal_client::administration::cluster::Problem>, caudal_client::Error> {
     Ok(report(admin).await?.problems)
 }
 
@@ -251,7 +253,7 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::NodeState;
+    use caudal_client::administration::cluster::NodeState;
     use caudal_display::health::problem;
 
     use super::*;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use caudal_broker_balancer::Disk;
 use caudal_broker_balancer::plan::{Broker, Partition};
-use caudal_client::{
-    Admin, BalancerStatus, ErrorKind, NodeState, PartitionPlacement, PartitionState, PartitionUsage,
-};
+use caudal_client::administration::cluster::{BalancerStatus, NodeState, PartitionPlacement};
+use caudal_client::administration::topics::{PartitionState, PartitionUsage};
+use caudal_client::{Admin, ErrorKind};
 
 use crate::failure::Failure;
 

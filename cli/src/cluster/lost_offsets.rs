@@ -1,6 +1,7 @@
 //! `caudal cluster recover` for a compacted partition that has a leader, and offsets that no replica has.
 
-use caudal_client::{Admin, Error, ErrorKind, HiddenTransaction};
+use caudal_client::administration::cluster::HiddenTransaction;
+use caudal_client::{Admin, Error, ErrorKind};
 use serde::Serialize;
 
 use super::accept_loss::{TransactionDocument, show_hidden};

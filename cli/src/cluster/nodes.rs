@@ -1,6 +1,6 @@
 //! `caudal cluster nodes`.
 
-use caudal_client::NodeState;
+use caudal_client::administration::cluster::NodeState;
 use serde::Serialize;
 
 use super::optional;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::PartitionPlacement;
+use caudal_client::administration::cluster::PartitionPlacement;
 use serde::Serialize;
 
 use super::balancer::Progress;

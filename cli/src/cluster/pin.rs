@@ -1,6 +1,6 @@
 //! `caudal cluster pin` and `unpin`.
 
-use caudal_client::PinScope;
+use caudal_client::administration::cluster::PinScope;
 
 use super::change::say;
 use super::topic_partition::TopicPartition;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Reason, Recovery, RecoveryDetails, ReplicaRemains};
+use caudal_client::Reason;
+use caudal_client::administration::cluster::{Recovery, RecoveryDetails, ReplicaRemains};
 use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};

@@ -1,6 +1,7 @@
 //! `caudal cluster recover --all`.
 
-use caudal_client::{Admin, Error, Reason, Recovery, RecoveryDetails};
+use caudal_client::administration::cluster::{Recovery, RecoveryDetails};
+use caudal_client::{Admin, Error, Reason};
 use serde::Serialize;
 
 use super::recover::{Args, Document, document, facts_of};

@@ -1,6 +1,7 @@
 //! `caudal cluster recover` for a tiered partition that has a leader, and whose remote storage is ahead of its log.
 
-use caudal_client::{Admin, Recovery};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::Recovery;
 use serde::Serialize;
 
 use super::recover::{Args, RangeDocument, show_ranges};

@@ -1,6 +1,7 @@
 //! `caudal cluster remove`.
 
-use caudal_client::{Admin, Removal};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::Removal;
 
 use super::change::say;
 use super::topic_partition::numbers;

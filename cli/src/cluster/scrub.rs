@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_client::{Admin, NodeScrub, ProblemReport};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::{NodeScrub, ProblemReport};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 

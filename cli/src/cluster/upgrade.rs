@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use caudal_broker_balancer::limits::STABLE_MS;
-use caudal_client::{Admin, FormatLevel};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::FormatLevel;
 use serde::Serialize;
 
 use crate::confirm::confirm;

@@ -1,6 +1,7 @@
 //! Warns when an open transaction ends a read before the last record.
 
-use caudal_client::{Admin, EachPartition, Error, Isolation, ListedOffset};
+use caudal_client::administration::topics::{EachPartition, ListedOffset};
+use caudal_client::{Admin, Error, Isolation};
 
 use crate::context::tell;
 

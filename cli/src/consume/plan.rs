@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, EachPartition, Error, ErrorKind, Isolation, ListedOffset, OffsetSpec, Start};
+use caudal_client::administration::topics::{EachPartition, ListedOffset, OffsetSpec};
+use caudal_client::{Admin, Error, ErrorKind, Isolation, Start};
 
 use super::held;
 use crate::failure::Failure;

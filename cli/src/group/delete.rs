@@ -1,6 +1,7 @@
 //! `caudal group delete`.
 
-use caudal_client::{DeletedGroup, Each};
+use caudal_client::administration::groups::DeletedGroup;
+use caudal_client::administration::topics::Each;
 use serde::Serialize;
 
 use crate::confirm::confirm;

@@ -1,6 +1,6 @@
 //! `caudal group describe`.
 
-use caudal_client::GroupDescription;
+use caudal_client::administration::groups::GroupDescription;
 use serde::Serialize;
 
 use super::partition::{PartitionDocument, partition_table, without_commit};

@@ -1,6 +1,7 @@
 //! `caudal group list`.
 
-use caudal_client::{Admin, GroupList};
+use caudal_client::Admin;
+use caudal_client::administration::groups::GroupList;
 use serde::Serialize;
 
 use super::words;

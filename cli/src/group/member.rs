@@ -1,6 +1,6 @@
 //! The members of a group, for `describe`.
 
-use caudal_client::{GroupMember, TopicPartitions};
+use caudal_client::administration::groups::{GroupMember, TopicPartitions};
 use serde::Serialize;
 
 use crate::table::Table;

@@ -1,6 +1,6 @@
 //! A group's progress in its partitions, for `describe`.
 
-use caudal_client::GroupPartition;
+use caudal_client::administration::groups::GroupPartition;
 use serde::Serialize;
 
 use crate::table::Table;
@@ -72,7 +72,7 @@ pub(super) fn partition_table(partitions: &[PartitionDocument]) -> Table {
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::TopicId;
+    use caudal_client::administration::topics::TopicId;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use caudal_client::TopicPartitions;
+use caudal_client::administration::groups::TopicPartitions;
 
 /// A topic, or one partition of it.
 #[derive(Debug, Clone, PartialEq, Eq)]

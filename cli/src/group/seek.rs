@@ -1,6 +1,6 @@
 //! `caudal group seek`.
 
-use caudal_client::{SeekTo, SoughtPartition};
+use caudal_client::administration::groups::{SeekTo, SoughtPartition};
 use serde::Serialize;
 
 use super::scope::{Scope, together};

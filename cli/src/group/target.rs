@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use caudal_client::SeekTo;
+use caudal_client::administration::groups::SeekTo;
 
 use crate::values::Time;
 

@@ -1,6 +1,6 @@
 //! The kind and the state of a group, in one word each.
 
-use caudal_client::{GroupKind, GroupState};
+use caudal_client::administration::groups::{GroupKind, GroupState};
 
 /// Who assigns its partitions.
 pub(super) fn kind(kind: GroupKind) -> &'static str {

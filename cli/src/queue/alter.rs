@@ -1,6 +1,7 @@
 //! `caudal queue alter`.
 
-use caudal_client::{Admin, QueueOwner};
+use caudal_client::Admin;
+use caudal_client::administration::queues::QueueOwner;
 use serde::Serialize;
 
 use super::document::{Definition, or_dash};

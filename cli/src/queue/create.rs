@@ -1,6 +1,7 @@
 //! `caudal queue create`.
 
-use caudal_client::{QueuePosition, Reason};
+use caudal_client::Reason;
+use caudal_client::administration::queues::QueuePosition;
 use caudal_proto::delay::{FORWARD_DELAY_MS, FORWARD_TO};
 use serde::Serialize;
 

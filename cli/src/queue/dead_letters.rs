@@ -1,6 +1,6 @@
 //! `caudal queue dead-letters`.
 
-use caudal_client::DeadLetter;
+use caudal_client::administration::queues::DeadLetter;
 use caudal_display::record::Document as RecordDocument;
 use serde::Serialize;
 

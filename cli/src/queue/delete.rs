@@ -1,6 +1,6 @@
 //! `caudal queue delete`.
 
-use caudal_client::QueueReport;
+use caudal_client::administration::queues::QueueReport;
 use serde::Serialize;
 
 use crate::confirm::confirm;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{QueueDescription, QueueHolder, QueueOwner, QueuePartition, QueueTotals};
+use caudal_client::administration::queues::{
+    QueueDescription, QueueHolder, QueueOwner, QueuePartition, QueueTotals,
+};
 use caudal_proto::delay::waiting_topic;
 use serde::Serialize;
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding};
+use caudal_client::administration::queues::{
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding,
+};
 use caudal_proto::timer::user_filter;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! `caudal queue redrive`.
 
-use caudal_client::Redriven;
+use caudal_client::administration::queues::Redriven;
 use serde::Serialize;
 
 use crate::context::Context;

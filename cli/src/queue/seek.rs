@@ -1,6 +1,8 @@
 //! `caudal queue seek`.
 
-use caudal_client::{Admin, QueueOffset, QueuePosition, SeekTo};
+use caudal_client::Admin;
+use caudal_client::administration::groups::SeekTo;
+use caudal_client::administration::queues::{QueueOffset, QueuePosition};
 use caudal_proto::delay::waiting_topic;
 use caudal_proto::timer::{SEEK_CANCELS, SEEK_DUPLICATES, due_topic, timer_name};
 

@@ -1,6 +1,6 @@
 //! `caudal queue waiting`.
 
-use caudal_client::WaitingJob;
+use caudal_client::administration::queues::WaitingJob;
 use serde::Serialize;
 
 use super::dead_letters::shortened;

@@ -8,7 +8,8 @@ mod verify;
 
 use std::collections::BTreeSet;
 
-use caudal_client::{Admin, TopicDescription};
+use caudal_client::Admin;
+use caudal_client::administration::topics::TopicDescription;
 use clap::Subcommand;
 
 use crate::context::Context;

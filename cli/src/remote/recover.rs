@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{
-    Admin, Error, ErrorKind, Reason, RecoveredTopic, RemoteRecovery, RemoteTopic, RemoteTopics,
-};
+use caudal_client::administration::storage::{RecoveredTopic, RemoteRecovery, RemoteTopic, RemoteTopics};
+use caudal_client::{Admin, Error, ErrorKind, Reason};
 
 use super::recovery_report::{Partition, Report, Topic};
 use super::schemas;

@@ -1,6 +1,6 @@
 //! What `caudal remote recover` prints.
 
-use caudal_client::{RemotePreview, RemoteVerification};
+use caudal_client::administration::storage::{RemotePreview, RemoteVerification};
 use serde::Serialize;
 
 use super::show_offsets;

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Client, ErrorKind, Reason, RemoteTopic, SchemaExport, SchemaRegistry};
+use caudal_client::administration::schemas::SchemaExport;
+use caudal_client::administration::storage::RemoteTopic;
+use caudal_client::{Client, ErrorKind, Reason, SchemaRegistry};
 
 use crate::failure::Failure;
 

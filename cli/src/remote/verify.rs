@@ -1,6 +1,7 @@
 //! `caudal remote verify`.
 
-use caudal_client::{Admin, RemoteVerification};
+use caudal_client::Admin;
+use caudal_client::administration::storage::RemoteVerification;
 use serde::Serialize;
 
 use super::show_offsets;

@@ -1,6 +1,7 @@
 //! `caudal schema compatibility`, `mode` and `delete`.
 
-use caudal_client::{Client, Error, SchemaRegistry, TopicDescription};
+use caudal_client::administration::topics::TopicDescription;
+use caudal_client::{Client, Error, SchemaRegistry};
 use caudal_schema::{Compatibility, Layout};
 use serde_json::json;
 

@@ -2,7 +2,8 @@
 
 use std::str::FromStr;
 
-use caudal_client::{Client, Error, ResolvedSchema};
+use caudal_client::administration::schemas::ResolvedSchema;
+use caudal_client::{Client, Error};
 use caudal_schema::{Format, Layout, Reference, Schema};
 
 /// `SUBJECT[@VERSION]`.

@@ -1,6 +1,7 @@
 //! `caudal schema list` and `show`.
 
-use caudal_client::{RegisteredSchema, SchemaRegistry, SchemaSubject, SubjectList};
+use caudal_client::SchemaRegistry;
+use caudal_client::administration::schemas::{RegisteredSchema, SchemaSubject, SubjectList};
 use caudal_schema::Compatibility;
 use caudal_schema::protobuf::spells_out_entries;
 use serde_json::json;

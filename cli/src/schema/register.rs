@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use caudal_client::{Reason, SchemaDefinition, SchemaReference, SchemaRegistry};
+use caudal_client::administration::schemas::SchemaReference;
+use caudal_client::{Reason, SchemaDefinition, SchemaRegistry};
 use caudal_schema::json::blank_comments;
 use caudal_schema::limits::SCHEMA_BYTES_MAX;
 use caudal_schema::{Format, SchemaError};

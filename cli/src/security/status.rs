@@ -1,9 +1,8 @@
 //! `caudal security status`: asks every broker, also those without the key or of an older release.
 
-use caudal_client::{
-    BrokerDescription, BrokerSecurity, Client, ClientBuilder, ClientConfig, Error, ErrorKind, SaslPlaintext,
-    ToleratedClient,
-};
+use caudal_client::administration::access::{BrokerSecurity, SaslPlaintext, ToleratedClient};
+use caudal_client::administration::cluster::BrokerDescription;
+use caudal_client::{Client, ClientBuilder, ClientConfig, Error, ErrorKind};
 use serde::Serialize;
 use tokio::task::JoinSet;
 

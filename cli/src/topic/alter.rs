@@ -1,6 +1,7 @@
 //! `caudal topic alter`.
 
-use caudal_client::{Admin, ConfigChange, Each, TopicAlteration};
+use caudal_client::Admin;
+use caudal_client::administration::topics::{ConfigChange, Each, TopicAlteration};
 use caudal_display::topic_change::affects_records;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! `caudal topic create`.
 
-use caudal_client::{CreateOptions, CreatedTopic, NewTopic};
+use caudal_client::administration::topics::{CreateOptions, CreatedTopic, NewTopic};
 use serde::Serialize;
 
 use crate::context::Context;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use caudal_client::{Admin, DeletedTopic, Each};
+use caudal_client::Admin;
+use caudal_client::administration::topics::{DeletedTopic, Each};
 use serde::Serialize;
 
 use super::borrowed;

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, ConfigSource, PartitionDescription, PartitionState, Problem, TopicDescription};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::Problem;
+use caudal_client::administration::topics::{
+    ConfigSource, PartitionDescription, PartitionState, TopicDescription,
+};
 use serde::Serialize;
 
 use super::borrowed;

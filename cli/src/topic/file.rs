@@ -10,7 +10,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use caudal_client::{Admin, Error, IMPORT_SOURCE, NewTopic, TopicDescription, TopicSummary};
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::{NewTopic, TopicDescription, TopicSummary};
+use caudal_client::{Admin, Error};
 use caudal_display::topic_change::waiting_queue;
 use caudal_proto::delay::waiting_topic;
 use caudal_proto::timer::{due_topic, queue_of_timer, timer_name};

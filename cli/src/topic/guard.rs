@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, ConfigChange, OffsetSpec, TopicDescription, TopicId};
+use caudal_client::Admin;
+use caudal_client::administration::topics::{ConfigChange, OffsetSpec, TopicDescription, TopicId};
 use caudal_display::topic_change::{Contents, Loss, PartitionContents, SettingsChange, moved_keys};
 use futures_util::{StreamExt, stream};
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use caudal_client::{Admin, Error, ErrorKind, QueueDescription, QueueTopic};
+use caudal_client::administration::queues::{QueueDescription, QueueTopic};
+use caudal_client::{Admin, Error, ErrorKind};
 use serde::Serialize;
 use tokio::time::timeout;
 

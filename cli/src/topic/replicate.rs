@@ -1,6 +1,6 @@
 //! `caudal topic replicate`.
 
-use caudal_client::{ReplicaMove, Replication};
+use caudal_client::administration::cluster::{ReplicaMove, Replication};
 use serde::Serialize;
 
 use super::borrowed;

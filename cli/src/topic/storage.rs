@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, Error, TopicDescription};
+use caudal_client::administration::topics::TopicDescription;
+use caudal_client::{Admin, Error};
 use serde::Serialize;
 
 use crate::table::Table;

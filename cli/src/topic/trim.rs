@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use caudal_client::{Admin, EachPartition, Isolation, ListedOffset, Reason, TrimBefore, TrimmedPartition};
+use caudal_client::administration::topics::{EachPartition, ListedOffset, TrimBefore, TrimmedPartition};
+use caudal_client::{Admin, Isolation, Reason};
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use tokio::time::timeout;

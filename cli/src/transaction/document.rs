@@ -1,6 +1,6 @@
 //! Transactions as JSON and as tables.
 
-use caudal_client::{TransactionDescription, TransactionState};
+use caudal_client::administration::transactions::{TransactionDescription, TransactionState};
 use serde::Serialize;
 
 use crate::table::Table;

@@ -7,7 +7,8 @@ use aws_lc_rs::rsa;
 use aws_lc_rs::signature::KeyPair;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use caudal_client::{Admin, UserKey};
+use caudal_client::Admin;
+use caudal_client::administration::access::UserKey;
 use serde_json::{Value, json};
 
 use super::certificate::default_file;

@@ -1,6 +1,6 @@
 //! `caudal user list`, and how the other commands show a user.
 
-use caudal_client::{Quota, User, UserKey};
+use caudal_client::administration::access::{Quota, User, UserKey};
 use serde_json::{Value, json};
 
 use crate::context::Context;

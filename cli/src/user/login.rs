@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use caudal_client::{Admin, Error, User, UserBuilder};
+use caudal_client::administration::access::{User, UserBuilder};
+use caudal_client::{Admin, Error};
 use caudal_proto::secret::Secret;
 use serde_json::json;
 

@@ -12,7 +12,7 @@ mod save;
 
 use std::time::Duration;
 
-use caudal_client::UserBuilder;
+use caudal_client::administration::access::UserBuilder;
 use clap::Subcommand;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! The flags that `caudal user create` and `caudal user alter` share.
 
-use caudal_client::{Quota, UserBuilder};
+use caudal_client::administration::access::{Quota, UserBuilder};
 
 use crate::values::parse_size;
 

@@ -14,7 +14,7 @@ use crate::error::Error;
 pub struct PartitionPlacement {
     /// The partition and its replicas. Here, `moving_to` also shows automatic balancing.
     pub state: PartitionState,
-    /// Why it moves: see [`BalancerMove::reason`](crate::BalancerMove::reason). `None` before release 0.4.0.
+    /// Why it moves: see [`BalancerMove::reason`](crate::administration::cluster::BalancerMove::reason). `None` before release 0.4.0.
     pub move_reason: Option<String>,
     /// The rate limit of its move, if a client has set one.
     pub move_bytes_per_second: Option<u64>,

@@ -48,7 +48,7 @@ impl Queue {
         self.setting(caudal_proto::delay::FORWARD_TO).filter(|topic| !topic.is_empty())
     }
 
-    /// Whether it was created with [`QueueBuilder::delays`](crate::QueueBuilder::delays).
+    /// Whether it was created with [`QueueBuilder::delays`](crate::administration::queues::QueueBuilder::delays).
     pub fn has_delays(&self) -> bool {
         self.annotations.contains_key(caudal_proto::timer::DELAYS_ANNOTATION)
     }

@@ -3,10 +3,10 @@
 use std::error::Error as _;
 use std::time::Duration;
 
-use caudal_client::{
-    Client, ClientConfig, ConfigSource, CreateOptions, ErrorKind, NewTopic, OffsetSpec, Reason,
-    TopicAlteration, TrimBefore,
+use caudal_client::administration::topics::{
+    ConfigSource, CreateOptions, NewTopic, OffsetSpec, TopicAlteration, TrimBefore,
 };
+use caudal_client::{Client, ClientConfig, ErrorKind, Reason};
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
 

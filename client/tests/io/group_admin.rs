@@ -1,8 +1,9 @@
 //! Administration of consumer groups: the requests, their results, and which requests are never repeated.
 
-use caudal_client::{
-    CommittedOffset, ErrorKind, GroupKind, GroupState, Reason, SeekTo, SoughtPartition, TopicPartitions,
+use caudal_client::administration::groups::{
+    CommittedOffset, GroupKind, GroupState, SeekTo, SoughtPartition, TopicPartitions,
 };
+use caudal_client::{ErrorKind, Reason};
 use tonic::{Code, Status};
 
 use crate::fake::{Cluster, status};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use caudal_client::{Client, ClientConfig, Codec, NewRecord, OffsetSpec, Start};
+use caudal_client::administration::topics::OffsetSpec;
+use caudal_client::{Client, ClientConfig, Codec, NewRecord, Start};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{EachPartition, IMPORT_SOURCE, Isolation, ListedOffset, OffsetSpec, PartitionCompaction};
+use caudal_client::Isolation;
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::{EachPartition, ListedOffset, OffsetSpec, PartitionCompaction};
 use caudal_lake_table::{Definition, Progress, Writer};
 
 use super::error::{Error, Gap};

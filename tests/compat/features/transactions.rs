@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use caudal_client::{NewRecord, TransactionState, TransactionalProducer};
+use caudal_client::administration::transactions::TransactionState;
+use caudal_client::{NewRecord, TransactionalProducer};
 use caudal_harness::wait;
 use caudal_proto::v1;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;

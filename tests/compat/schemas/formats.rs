@@ -1,8 +1,7 @@
 //! Schemas of all three formats with references, deletions and settings, and topics with each kind of validation.
 
-use caudal_client::{
-    NewRecord, Reason, RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSubject, SchemaVersion,
-};
+use caudal_client::administration::schemas::{RegisteredSchema, SchemaExport, SchemaSubject, SchemaVersion};
+use caudal_client::{NewRecord, Reason, SchemaDefinition};
 use serde_json::{Value, json};
 
 use super::{decoded, register, registry};

@@ -8,7 +8,8 @@ mod maps;
 
 use std::path::Path;
 
-use caudal_client::{SchemaDefinition, SchemaReference, SchemaSettings};
+use caudal_client::SchemaDefinition;
+use caudal_client::administration::schemas::{SchemaReference, SchemaSettings};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use caudal_client::{Admin, Client, Codec, NewHeader, NewRecord, NewTopic, TopicAlteration, TrimBefore};
+use caudal_client::administration::topics::{NewTopic, TopicAlteration, TrimBefore};
+use caudal_client::{Admin, Client, Codec, NewHeader, NewRecord};
 use caudal_proto::batch::{Builder, Producer};
 
 use super::{

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use caudal_client::{
-    Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord, SeekTo, TopicAlteration, TopicPartitions,
-};
+use caudal_client::administration::groups::{SeekTo, TopicPartitions};
+use caudal_client::administration::topics::TopicAlteration;
+use caudal_client::{Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord};
 
 use crate::compat::site::{FOREVER_MS, Site};
 

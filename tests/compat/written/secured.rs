@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use caudal_client::{NewRecord, Operation, Quota, Resource, Rule, TopicAlteration};
+use caudal_client::NewRecord;
+use caudal_client::administration::access::{Operation, Quota, Resource, Rule};
+use caudal_client::administration::topics::TopicAlteration;
 
 use super::snapshot_control_partition;
 use crate::compat::secured::{PASSWORD, Secured, TOPICS};

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use caudal_client::{BalancerChange, BalancerMode, Client, Codec, NewRecord, NewTopic};
+use caudal_client::administration::cluster::{BalancerChange, BalancerMode};
+use caudal_client::administration::topics::NewTopic;
+use caudal_client::{Client, Codec, NewRecord};
 
 use super::member;
 use crate::compat::brokers::{Brokers, Kind};

@@ -1,6 +1,7 @@
 //! Producers, consumers and groups on a compacted topic: keys, tombstones, and gaps between offsets.
 
-use caudal_client::{ErrorKind, NewRecord, Reason, Start, TopicAlteration};
+use caudal_client::administration::topics::TopicAlteration;
+use caudal_client::{ErrorKind, NewRecord, Reason, Start};
 use caudal_harness::wait;
 use caudal_proto::v1::{FetchFormat, FetchItem, FetchRequest};
 use caudal_tests::api::{Api, named};

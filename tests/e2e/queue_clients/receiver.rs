@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_client::{ErrorKind, QueueOffset, QueuePosition, QueueReceiver};
+use caudal_client::administration::queues::{QueueOffset, QueuePosition};
+use caudal_client::{ErrorKind, QueueReceiver};
 use caudal_harness::wait::done;
 use tokio::task::JoinSet;
 

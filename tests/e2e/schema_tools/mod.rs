@@ -7,7 +7,7 @@ mod records;
 mod teams;
 mod typed;
 
-use caudal_client::SchemaExport;
+use caudal_client::administration::schemas::SchemaExport;
 use caudal_harness::Fixture;
 use caudal_tests::outcome::Outcome;
 use caudal_tests::schema_tools::{FIRST, ORDER, contents, order_with, populate, register};

@@ -1,8 +1,7 @@
 //! The transactional producer, and what consumers get from it.
 
-use caudal_client::{
-    ConsumerEvent, ErrorKind, GroupConfig, Isolation, NewOffset, NewRecord, Reason, Start, TransactionState,
-};
+use caudal_client::administration::transactions::TransactionState;
+use caudal_client::{ConsumerEvent, ErrorKind, GroupConfig, Isolation, NewOffset, NewRecord, Reason, Start};
 use caudal_harness::wait;
 use caudal_tests::transactions::{Setup, write};
 

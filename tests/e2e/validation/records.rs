@@ -1,6 +1,6 @@
 //! Which records a topic accepts, and how it reports the others.
 
-use caudal_client::SchemaExport;
+use caudal_client::administration::schemas::SchemaExport;
 use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::Reason;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{QueueOffset, QueuePosition};
+use caudal_client::administration::queues::{QueueOffset, QueuePosition};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! `caudal migrate acls` into a target that is nearly full.
 
 use caudal_broker::state::limits::{RULES_MAX, RULES_PER_REQUEST_MAX};
-use caudal_client::{Operation, Resource, Rule};
+use caudal_client::administration::access::{Operation, Resource, Rule};
 use caudal_harness::Fixture;
 use caudal_tests::migrate::secured_source;
 use caudal_tests::outcome::Outcome;

@@ -1,6 +1,6 @@
 //! `--queues`: definitions, positions, and activation.
 
-use caudal_client::{QueueOffset, QueuePosition};
+use caudal_client::administration::queues::{QueueOffset, QueuePosition};
 
 use super::*;
 

@@ -2,7 +2,8 @@
 
 use std::ops::Deref;
 
-use caudal_client::{Admin, Operation, Quota, Resource, Rule};
+use caudal_client::Admin;
+use caudal_client::administration::access::{Operation, Quota, Resource, Rule};
 use caudal_tests::login::as_user;
 
 use super::*;

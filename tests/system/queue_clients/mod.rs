@@ -7,6 +7,6 @@ mod positions;
 
 use std::time::Duration;
 
-use caudal_client::QueueDescription;
+use caudal_client::administration::queues::QueueDescription;
 use caudal_harness::wait::{self, done};
 use caudal_tests::jobs::*;

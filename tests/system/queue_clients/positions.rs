@@ -1,6 +1,6 @@
 //! The position and the lag of an ordered queue in which one key is blocked.
 
-use caudal_client::QueuePosition;
+use caudal_client::administration::queues::QueuePosition;
 
 use super::*;
 

@@ -50,7 +50,9 @@ async fn a_search_by_time_waits_for_the_repair_of_its_record() {
     cluster.wait_until_healthy();
     lead(&cluster, 0);
     let admin = sdk::connect(&cluster).await.admin();
-    let mut found =
-        admin.list_offsets(TOPIC, &[0], caudal_client::OffsetSpec::TimestampMs(1007)).await.unwrap();
+    let mut found = admin
+        .list_offsets(TOPIC, &[0], caudal_client::administration::topics::OffsetSpec::TimestampMs(1007))
+        .await
+        .unwrap();
     assert_eq!(found.remove(0).1.unwrap().offset, Some(7));
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use caudal_client::PartitionState;
+use caudal_client::administration::topics::PartitionState;
 use caudal_harness::wait::Seen;
 use tokio::task::JoinSet;
 

@@ -3,9 +3,8 @@
 mod cluster;
 mod storage;
 
-use caudal_client::{
-    Client, ErrorKind, Reason, RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSubject, SchemaVersion,
-};
+use caudal_client::administration::schemas::{RegisteredSchema, SchemaExport, SchemaSubject, SchemaVersion};
+use caudal_client::{Client, ErrorKind, Reason, SchemaDefinition};
 use caudal_harness::suite::size;
 use caudal_harness::{Broker, Cluster, Fixture, wait};
 use caudal_tests::registry::*;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use caudal_client::{Admin, Credential, Operation, Quota, Reason, Resource, Rule, UserKey};
+use caudal_client::administration::access::{Credential, Operation, Quota, Resource, Rule, UserKey};
+use caudal_client::{Admin, Reason};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -148,7 +149,7 @@ pub(super) async fn export(
     Ok((Some(access), Some(passwords.collect())))
 }
 
-fn user(user: caudal_client::User) -> User {
+fn user(user: caudal_client::administration::access::User) -> User {
     let limit = |quota| crate::access::limit(&user, quota);
     User {
         produce_bytes_per_second: limit(Quota::ProduceBytes),

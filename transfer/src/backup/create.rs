@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use caudal_client::{Admin, Client, ConfigSource, ErrorKind, IMPORT_SOURCE, OffsetSpec, TopicId};
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::{ConfigSource, OffsetSpec, TopicId};
+use caudal_client::{Admin, Client, ErrorKind};
 use caudal_store::Location;
 use tokio::sync::watch;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use caudal_client::ExportedBatches;
+use caudal_client::administration::storage::ExportedBatches;
 
 /// Why a copy cannot be continued.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -4,10 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{
-    Admin, Client, ErrorKind, GroupDescription, GroupKind, GroupMember, NewOffset, Reason, TopicId,
-    TopicPartitions,
-};
+use caudal_client::administration::groups::{GroupDescription, GroupKind, GroupMember, TopicPartitions};
+use caudal_client::administration::topics::TopicId;
+use caudal_client::{Admin, Client, ErrorKind, NewOffset, Reason};
 use regex::bytes::RegexBuilder;
 
 use super::Error;

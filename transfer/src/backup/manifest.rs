@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use caudal_client::TopicId;
+use caudal_client::administration::topics::TopicId;
 use caudal_proto::checksum;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

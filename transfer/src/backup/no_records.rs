@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Client, OffsetSpec, TopicId};
+use caudal_client::administration::topics::{OffsetSpec, TopicId};
+use caudal_client::{Admin, Client};
 
 use super::Error;
 use super::directory::Backup;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use caudal_client::{ErrorKind, ExportedBatches, TopicExport};
+use caudal_client::ErrorKind;
+use caudal_client::administration::storage::{ExportedBatches, TopicExport};
 use caudal_store::Location;
 use tokio::sync::watch;
 

@@ -5,7 +5,9 @@ mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, QueueDescription, QueueOffset, TopicId};
+use caudal_client::Admin;
+use caudal_client::administration::queues::{QueueDescription, QueueOffset};
+use caudal_client::administration::topics::TopicId;
 use caudal_proto::delay::{FORWARD_TO, waiting_topic};
 use serde::{Deserialize, Serialize};
 
@@ -205,7 +207,10 @@ pub(super) async fn export(
 }
 
 /// A warning if a run has only some of the topics through which a queue forwards delayed records.
-fn partly_selected(queue: &caudal_client::Queue, selected: &BTreeMap<TopicId, String>) -> Option<String> {
+fn partly_selected(
+    queue: &caudal_client::administration::queues::Queue,
+    selected: &BTreeMap<TopicId, String>,
+) -> Option<String> {
     let target = queue.forward_target()?;
     let topics = queue.topics.iter().filter(|it| !it.deleted).map(|it| it.topic.as_str()).chain([target]);
     let (present, missing): (Vec<&str>, Vec<&str>) =
@@ -232,7 +237,14 @@ fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue 
             topic.insert(partition.partition, Progress { offset: partition.start_offset, finished });
         }
     }
-    let caudal_client::Queue { created_ms, share_group, settings, mut annotations, owner, .. } = queue;
+    let caudal_client::administration::queues::Queue {
+        created_ms,
+        share_group,
+        settings,
+        mut annotations,
+        owner,
+        ..
+    } = queue;
     // The queue of a standby is restored as an ordinary one.
     if let Some(url) = annotations.remove(PARKED_PUSH_ENDPOINT) {
         annotations.insert(PUSH_ENDPOINT.to_owned(), url);

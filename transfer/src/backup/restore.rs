@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use caudal_client::{Client, ConfigSource, NewTopic, TopicAlteration};
+use caudal_client::Client;
+use caudal_client::administration::topics::{ConfigSource, NewTopic, TopicAlteration};
 use tokio::sync::Semaphore;
 
 use super::Error;
@@ -348,7 +349,8 @@ pub(super) fn resume(source: &str) -> String {
 async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_client::Error> {
     let TargetSpec { name, partitions, replicas, config, .. } = spec.clone();
     let topic = NewTopic { name, partitions: Some(partitions), replicas, configs: config };
-    let options = caudal_client::CreateOptions { validate_only: true, if_not_exists: true };
+    let options =
+        caudal_client::administration::topics::CreateOptions { validate_only: true, if_not_exists: true };
     let results = client.admin().create_topics(vec![topic], options).await?;
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }

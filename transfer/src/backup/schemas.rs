@@ -4,7 +4,8 @@ mod document;
 
 use std::collections::BTreeSet;
 
-use caudal_client::{Client, Reason, SchemaExport};
+use caudal_client::administration::schemas::SchemaExport;
+use caudal_client::{Client, Reason};
 use caudal_display::counted::counted;
 use serde::{Deserialize, Serialize};
 

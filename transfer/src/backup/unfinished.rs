@@ -1,6 +1,7 @@
 //! Finds the topics whose restore has begun but not finished. Consumers can read them, although they lack records.
 
-use caudal_client::{Admin, IMPORT_SOURCE};
+use caudal_client::Admin;
+use caudal_client::administration::storage::IMPORT_SOURCE;
 
 use super::limits::ITEMS_PER_REQUEST;
 use super::restore::{SOURCE_PREFIX, resume};

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_client::administration::storage::{ImportedLog, TopicImport};
 use caudal_client::config::BATCH_BYTES_MAX;
-use caudal_client::{ImportedLog, TopicImport};
 use caudal_proto::batch::INFLATE_BYTES_MAX;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use caudal_client::{Client, ErrorKind, IMPORT_SOURCE, NewTopic, TopicImport};
+use caudal_client::administration::storage::{IMPORT_SOURCE, TopicImport};
+use caudal_client::administration::topics::NewTopic;
+use caudal_client::{Client, ErrorKind};
 
 use super::{Error, Importer};
 use crate::tasks::concurrently;

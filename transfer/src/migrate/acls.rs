@@ -7,7 +7,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use caudal_client::{Admin, Operation, Resource, Rule, User};
+use caudal_client::Admin;
+use caudal_client::administration::access::{Operation, Resource, Rule, User};
 use caudal_transfer_kafka::{self as kafka, Acl, Config, Security};
 
 use self::convert::Omitted;

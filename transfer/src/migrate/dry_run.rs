@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use caudal_client::{CreateOptions, IMPORT_SOURCE, NewTopic};
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::{CreateOptions, NewTopic};
 use caudal_transfer_kafka::Group;
 
 use super::copies::SourceOffsets;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_client::{OffsetSpec, SeekTo, TopicPartitions};
+use caudal_client::administration::groups::{SeekTo, TopicPartitions};
+use caudal_client::administration::topics::OffsetSpec;
 
 use super::copies::{Copies, Ends};
 use super::groups::{Difference, commit_all, differences, in_use};

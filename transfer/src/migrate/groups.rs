@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use caudal_client::{Client, ErrorKind, GroupDescription, NewOffset, Reason};
+use caudal_client::administration::groups::GroupDescription;
+use caudal_client::{Client, ErrorKind, NewOffset, Reason};
 use caudal_transfer_kafka::Group;
 
 pub(super) use self::gap::skip_gaps;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Client, OffsetSpec};
+use caudal_client::Client;
+use caudal_client::administration::topics::OffsetSpec;
 
 use super::limits::REQUESTS;
 use super::{Error, Problem, ProblemKind, groups, saved};

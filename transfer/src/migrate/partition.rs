@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use caudal_client::{Reason, TopicExport};
+use caudal_client::Reason;
+use caudal_client::administration::storage::TopicExport;
 use caudal_proto::batch::Header;
 use caudal_transfer_kafka::{Fetched, Partition};
 

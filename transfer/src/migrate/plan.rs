@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{
-    Client, ConfigSource, ErrorKind, IMPORT_SOURCE, TopicAlteration, TopicDescription, TopicExport,
-};
+use caudal_client::administration::storage::{IMPORT_SOURCE, TopicExport};
+use caudal_client::administration::topics::{ConfigSource, TopicAlteration, TopicDescription};
+use caudal_client::{Client, ErrorKind};
 use caudal_transfer_kafka::{self as kafka, Partition, Uuid};
 
 use super::origin::Origin;

@@ -8,9 +8,10 @@ mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{
-    Admin, Client, ErrorKind, Queue, QueueDescription, QueueOffset, QueueOwner, QueuePosition,
+use caudal_client::administration::queues::{
+    Queue, QueueDescription, QueueOffset, QueueOwner, QueuePosition,
 };
+use caudal_client::{Admin, Client, ErrorKind};
 
 use self::source::SourceQueue;
 pub(super) use self::source::SourceQueues;

@@ -6,7 +6,8 @@ mod rest;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Client, SchemaExport, SchemaSubject, SchemaVersion, SubjectList};
+use caudal_client::Client;
+use caudal_client::administration::schemas::{SchemaExport, SchemaSubject, SchemaVersion, SubjectList};
 use caudal_display::counted::counted;
 
 use super::limits::REGISTRY_PAUSE_FACTOR;

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use bytes::Bytes;
-use caudal_client::TopicExport;
+use caudal_client::administration::storage::TopicExport;
 use caudal_proto::batch::{INFLATE_BYTES_MAX, records};
 use caudal_transfer_kafka::Partition;
 

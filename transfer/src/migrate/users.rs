@@ -7,7 +7,8 @@ mod account;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Rule};
+use caudal_client::Admin;
+use caudal_client::administration::access::Rule;
 
 use self::account::Account;
 use super::limits::{ACLS_PER_REQUEST, SAVED_USER_BYTES, USERS_INTERVAL};

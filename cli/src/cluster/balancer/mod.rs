@@ -4,7 +4,7 @@ mod preview;
 mod set;
 mod status;
 
-use caudal_client::BalancerChange;
+use caudal_client::administration::cluster::BalancerChange;
 use clap::Subcommand;
 
 pub(super) use self::status::Progress;

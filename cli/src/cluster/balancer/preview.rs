@@ -1,7 +1,8 @@
 //! Estimates what the controller would move in a higher mode.
 
 use caudal_broker_balancer::plan::{self, Goal, Partition};
-use caudal_client::{Admin, BalancerMode, BalancerStatus};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::{BalancerMode, BalancerStatus};
 use serde::Serialize;
 
 use super::status::millis;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use caudal_client::{BalancerChange, BalancerMode, PinScope};
+use caudal_client::administration::cluster::{BalancerChange, BalancerMode, PinScope};
 use clap::ArgGroup;
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use caudal_client::{BalancerMove, BalancerStatus};
+use caudal_client::administration::cluster::{BalancerMove, BalancerStatus};
 use serde::Serialize;
 
 use crate::cluster::optional;

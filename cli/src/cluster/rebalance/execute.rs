@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use caudal_client::{Admin, Error, ErrorKind, PartitionState, Reason};
+use caudal_client::administration::topics::PartitionState;
+use caudal_client::{Admin, Error, ErrorKind, Reason};
 
 use super::slots::Slots;
 use super::{Move, cancel, nodes_of};
@@ -247,7 +248,7 @@ impl Execution<'_> {
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::ReplicaState;
+    use caudal_client::administration::topics::ReplicaState;
 
     use super::*;
 

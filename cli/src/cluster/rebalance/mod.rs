@@ -8,7 +8,8 @@ mod slots;
 use std::cmp::Reverse;
 
 use caudal_broker_balancer::plan::{self, Goal, Partition};
-use caudal_client::{Admin, PartitionPlacement, Reason};
+use caudal_client::administration::cluster::PartitionPlacement;
+use caudal_client::{Admin, Reason};
 use serde::Serialize;
 
 use self::report::Report;

@@ -5,7 +5,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use caudal_broker::server::Ready;
-use caudal_client::{Admin, Client, CreateOptions, NewTopic};
+use caudal_client::administration::topics::{CreateOptions, NewTopic};
+use caudal_client::{Admin, Client};
 use tokio::time::{sleep, timeout};
 
 use super::{Args, schemas};
@@ -171,7 +172,7 @@ pub(super) async fn create(ready: &[Ready], args: &Args, topics: &Topics) -> Res
             .topic(topic)
             .setting("backoff.min.ms", "0")
             .setting("backoff.max.ms", "0");
-        let with_dead_letters = |queue: caudal_client::QueueBuilder, topic| {
+        let with_dead_letters = |queue: caudal_client::administration::queues::QueueBuilder, topic| {
             queue.setting("errors.deadletterqueue.topic.name", topic)
         };
         dead_letter_topic.iter().fold(queue, with_dead_letters).create().await?;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, CreateOptions, Each, Error};
+use caudal_client::administration::topics::{CreateOptions, Each};
+use caudal_client::{Admin, Error};
 use futures_util::{StreamExt, stream};
 
 use super::plan::TopicPlan;

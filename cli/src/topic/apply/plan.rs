@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{
-    Admin, ConfigChange, ConfigSource, CreateOptions, Error, TopicAlteration, TopicDescription, TopicSummary,
+use caudal_client::administration::topics::{
+    ConfigChange, ConfigSource, CreateOptions, TopicAlteration, TopicDescription, TopicSummary,
 };
+use caudal_client::{Admin, Error};
 use futures_util::{StreamExt, stream};
 
 use crate::failure::Failure;

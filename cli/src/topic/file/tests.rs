@@ -1,6 +1,6 @@
 //! The forms and the errors of a file of topics.
 
-use caudal_client::{ConfigEntry, ConfigSource, TopicId};
+use caudal_client::administration::topics::{ConfigEntry, ConfigSource, TopicId};
 use proptest::prelude::*;
 
 use super::*;

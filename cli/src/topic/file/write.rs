@@ -1,6 +1,6 @@
 //! Writes the declaration of a topic as a person would.
 
-use caudal_client::{ConfigSource, TopicDescription};
+use caudal_client::administration::topics::{ConfigSource, TopicDescription};
 
 use super::is_managed_setting;
 

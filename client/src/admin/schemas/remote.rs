@@ -18,7 +18,7 @@ pub struct RemoteSchemas {
 }
 
 impl SchemaRegistry {
-    /// The registry of the cluster with this [`store_id`](crate::RemoteTopic::store_id). [Import](SchemaRegistry::import) it with
+    /// The registry of the cluster with this [`store_id`](crate::administration::storage::RemoteTopic::store_id). [Import](SchemaRegistry::import) it with
     /// `skip_ids` before you recover that cluster's topics, because a recovered topic no longer names it.
     ///
     /// # Errors

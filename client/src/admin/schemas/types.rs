@@ -94,7 +94,7 @@ pub struct SubjectList {
     pub hidden: u32,
     /// No id above this one has been assigned.
     pub highest_id: i32,
-    /// See [`SchemaImport::following`](crate::SchemaImport::following).
+    /// See [`SchemaImport::following`](crate::administration::schemas::SchemaImport::following).
     pub following: bool,
     /// Changes whenever the registry does.
     pub revision: i64,

@@ -3,7 +3,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use caudal_client::{Client, Error, ErrorKind, ResolvedSchema, SchemaVersion};
+use caudal_client::administration::schemas::{ResolvedSchema, SchemaVersion};
+use caudal_client::{Client, Error, ErrorKind};
 use caudal_schema::SchemaId;
 
 use super::retries::{Outage, Retries};

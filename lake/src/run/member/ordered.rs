@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use caudal_client::administration::topics::OffsetSpec;
 use caudal_client::config::CREDIT_BYTES_MIN;
-use caudal_client::{Consumer, OffsetSpec, Record, Start};
+use caudal_client::{Consumer, Record, Start};
 use caudal_lake_decode::{KeyEncoding, KeyReader};
 
 use super::commits::Pushed;

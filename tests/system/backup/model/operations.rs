@@ -1,6 +1,6 @@
 //! The random operations. Each changes the cluster or its backup, and the model.
 
-use caudal_client::OffsetSpec;
+use caudal_client::administration::topics::OffsetSpec;
 
 use super::expected::{KEYS, Record, Run, State, Topic};
 use super::*;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Client, QueueAlteration, QueueOwner, QueuePosition};
+use caudal_client::administration::queues::{QueueAlteration, QueueOwner, QueuePosition};
+use caudal_client::{Admin, Client};
 use caudal_proto::delay::{FORWARD_TO, waiting_topic};
 use caudal_proto::timer::{DELAYS_ANNOTATION, TIMER_ANNOTATION, due_topic, queue_of_timer, timer_name};
 
@@ -137,7 +138,11 @@ impl PlannedQueue {
 
     /// Whether a queue of the cluster is this one: its topics were deleted, or an earlier restore has created it. A copy of a
     /// topic under a new name is not added to it, because its receivers would handle the records twice.
-    fn continues(&self, existing: &caudal_client::Queue, originals: &BTreeMap<&str, &str>) -> bool {
+    fn continues(
+        &self,
+        existing: &caudal_client::administration::queues::Queue,
+        originals: &BTreeMap<&str, &str>,
+    ) -> bool {
         let listed: BTreeSet<&str> = existing.topics.iter().map(|it| it.topic.as_str()).collect();
         let own: BTreeSet<&str> =
             self.queue.topics.keys().filter_map(|id| originals.get(id.as_str()).copied()).collect();

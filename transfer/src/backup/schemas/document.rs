@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{
-    RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
+use caudal_client::SchemaDefinition;
+use caudal_client::administration::schemas::{
+    RegisteredSchema, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
 };
 use serde::{Deserialize, Serialize};
 

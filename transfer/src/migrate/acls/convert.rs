@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use caudal_client::{Operation, Resource, Rule};
+use caudal_client::administration::access::{Operation, Resource, Rule};
 use caudal_transfer_kafka::Acl;
 
 use crate::access::EVERY_USER;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, ErrorKind, Queue, QueueOffset};
+use caudal_client::administration::queues::{Queue, QueueOffset};
+use caudal_client::{Admin, ErrorKind};
 
 use super::topics;
 use crate::migrate::limits::REQUESTS;

@@ -1,6 +1,7 @@
 //! Safe positions for queues that are held back.
 
-use caudal_client::{Client, Queue, QueueOffset};
+use caudal_client::Client;
+use caudal_client::administration::queues::{Queue, QueueOffset};
 
 use super::{ORIGIN, QueueCopy, SourceQueue, SourceQueues, apply, check, rejection, topics};
 use crate::migrate::copies::Ends;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use caudal_client::{
-    RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
+use caudal_client::SchemaDefinition;
+use caudal_client::administration::schemas::{
+    RegisteredSchema, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
 };
 use caudal_transfer_kafka::{Registry, RegistryError, Uuid};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

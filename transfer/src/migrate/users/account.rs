@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, Credential, Error, Quota, User, UserBuilder, UserKey};
+use caudal_client::administration::access::{Credential, Quota, User, UserBuilder, UserKey};
+use caudal_client::{Admin, Error};
 
 use super::Access;
 use crate::access;
