@@ -15,7 +15,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster accept-loss flights:3 --dry-run
   caudal cluster accept-loss flights:3";
 
-const EFFECT: &str = "consumers, queues and backups skip these offsets";
+const EFFECT: &str = "consumers, queues and backups skip these offsets, and brokers delete any copies that they have set aside";
 
 /// Accept the loss of records that no replica has, so that consumers and backups continue after them; no replica is discarded
 #[derive(Debug, clap::Args)]
