@@ -205,7 +205,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Follows up on a plan or a job, after which the log may have written waiting entries or sealed a segment.
+    /// Follows up on a plan or a job, after which the log may have written waiting entries, found no space for them,
+    /// or sealed a segment.
     pub(super) fn log_advanced(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get_mut(&partition) else { return };
         let rolled = open.log.sequence() != open.sequence;
@@ -214,6 +215,7 @@ impl Shard {
         }
         self.unmarked.insert(partition);
         self.tell_written(now, partition);
+        self.tell_of_full(now, partition);
         if rolled {
             self.look_at_segments(now, partition);
         }

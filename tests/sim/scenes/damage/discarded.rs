@@ -67,7 +67,7 @@ fn a_replacement_needs_no_space_for_a_second_log() {
     scene.fill_disk(third, 200_000);
     scene.scrub(third);
 
-    scene.start_shortened(replaced, 9, 5_000_000);
+    scene.start_shortened(replaced, 9, 7_000_000);
     scene.wait_for_replacement(replaced, &segments);
     scene.assert_complete(replaced, &segments);
 }
