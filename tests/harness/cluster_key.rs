@@ -1,7 +1,6 @@
 //! A cluster key in a file, for brokers with TLS, and connections to them.
 
 use std::io;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -15,8 +14,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::{Channel, Endpoint, Uri};
-
-use crate::cli::Cli;
 
 /// A key file. Brokers get it by [`KeyFile::setting`].
 pub struct KeyFile {
@@ -65,18 +62,6 @@ impl KeyFile {
     /// A gRPC connection as operator.
     pub fn operator(&self, address: &str) -> Channel {
         channel(address, self.client(Role::Operator))
-    }
-
-    /// Runs a command as the operator. Only for the frozen programs of releases: others use [`Cli`].
-    pub fn caudal(
-        &self,
-        address: &str,
-        arguments: &[&str],
-        stdin: &[u8],
-    ) -> io::Result<std::process::Output> {
-        let output = Cli::offline().at(address).with_key(&self.path).input(stdin).run(arguments);
-        let status = ExitStatusExt::from_raw(output.code << 8);
-        Ok(std::process::Output { status, stdout: output.bytes, stderr: output.stderr.into_bytes() })
     }
 }
 

@@ -92,12 +92,6 @@ pub async fn pause_async(duration: Duration) {
     tokio::time::sleep(duration).await;
 }
 
-/// Yields once for each attempt, for [`PATIENCE`]. Only for the frozen programs of releases: others use [`until`].
-pub fn polls() -> impl Iterator<Item = ()> {
-    let deadline = Deadline::after(PATIENCE);
-    std::iter::from_fn(move || (!deadline.remaining().is_zero()).then(|| pause(deadline.pause())))
-}
-
 struct Deadline {
     start: Instant,
     limit: Duration,

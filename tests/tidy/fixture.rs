@@ -5,11 +5,9 @@ use crate::source::Source;
 const CHECKED: [&str; 5] = ["cli/tests/", "tests/compat/", "tests/e2e/", "tests/support/", "tests/system/"];
 
 /// What a test must not contain, and what to use instead.
-const BANNED: [(&str, &str); 5] = [
+const BANNED: [(&str, &str); 3] = [
     ("sleep(", "use `wait::until`; `wait::pause` paces a load or chooses the moment of a fault"),
-    ("polls(", "use `wait::until`, which reports what it last saw"),
     ("Command::new(", "it inherits the contributor's environment; use `Cli` or `environment::command`"),
-    (".caudal(", "use `Cli`"),
     ("#[tokio::test]", "a blocking call would starve its connections; add `(flavor = \"multi_thread\")`"),
 ];
 
