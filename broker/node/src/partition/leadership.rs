@@ -41,7 +41,7 @@ impl Leadership {
         self.verified_epoch = Some(epoch);
     }
 
-    /// The replicas that a move removes may have the last intact copy of a record. They keep it until the move ends.
+    /// Whether a move has yet to verify the log here. The replicas that it removes remain voters until then.
     pub(super) fn awaits_verification(&self, placement: &ReplicaPlacement) -> bool {
         placement.shrinks && self.verified_epoch != Some(placement.epoch)
     }
@@ -441,7 +441,9 @@ impl LeaderView<'_> {
         if wanted.iter().filter(goes_on).count() <= wanted.len() / 2 {
             return None;
         }
-        let extra = now.voters.iter().filter(|id| !is_wanted(id)).map(|id| ReplicaId(*id));
+        // Until a remaining replica is verified, the others may have the last intact copy of a record, or be needed to lead.
+        let may_leave = !self.live.leadership.awaits_verification(self.placement);
+        let extra = now.voters.iter().filter(|id| may_leave && !is_wanted(id)).map(|id| ReplicaId(*id));
         let (demoted, removed): (Vec<ReplicaId>, Vec<ReplicaId>) = extra
             .filter(|replica| *replica != here)
             .partition(|replica| self.placement.learners.contains(replica));

@@ -103,6 +103,10 @@ fn a_move_to_fewer_replicas_waits_for_a_stopped_broker_that_has_the_last_copy() 
 
     scene.world.move_to(scene.partition, &[staying]);
     scene.world.pulses(300);
+    // As the only voter, it would tell consumers to skip the records, and the operator to give them up.
+    let health = scene.health(staying);
+    assert!(!health.contains("no other replica"), "{health}");
+
     scene.world.start(stopped);
     scene.world.pulses(300);
     assert!(scene.is_replaced(second) && scene.is_replaced(stopped));
