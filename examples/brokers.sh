@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Brokers for the examples of other languages, in a scratch folder that is removed in the end. A run.sh sources this file.
 # CAUDAL_BIN names a binary; without it, one is built.
-# shellcheck source=testbed/env.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../tests/testbed/env.sh"
 scratch=$(mktemp -d)
 brokers=()
 

@@ -8,7 +8,7 @@ from benches.cloud import volumes
 from benches.cloud.rows import LONG, ROWS
 from benches.runner import command, options
 from benches.runner.row import Row
-from testbed import lifeline
+from tests.testbed import lifeline
 
 
 def adapted(row: Row, chosen: argparse.Namespace) -> Row:

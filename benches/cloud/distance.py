@@ -10,7 +10,7 @@ from benches.compare.light import topics
 from benches.compare.servers import Caudal
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
-from testbed import Broken, wait_until
+from tests.testbed import Broken, wait_until
 
 # There is enough to copy for the whole run at this rate, which is about that of bare TCP.
 BYTES_PER_SECOND = 90e6

@@ -12,7 +12,7 @@ from benches.compare.light.system import Arguments
 from benches.compare.servers import Caudal
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 RECORD_BYTES = 1000
 FILL_RECORDS = 16

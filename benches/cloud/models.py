@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benches.compare.packages import output
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 HERE = Path(__file__).resolve().parent
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000

@@ -10,7 +10,7 @@ from benches.cloud.writes import disturbed
 from benches.compare.light import topics
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 MEGABYTE = 10**6
 # Partitions in each request that fills a topic.

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from benches.cloud import models
 from benches.compare.packages import output
-from testbed import Broken
+from tests.testbed import Broken
 
 VOLUME_GIB = 100
 

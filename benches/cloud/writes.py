@@ -8,7 +8,7 @@ from benches.cloud.load import RECORD_BYTES, Load, Period
 from benches.compare.light import topics
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
-from testbed import wait_until
+from tests.testbed import wait_until
 
 MANY_PARTITIONS = 500
 # A shorter period would have too few requests for a p99.

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from benches.runner import command, options
-from testbed import lifeline
+from tests.testbed import lifeline
 
 
 def main() -> None:

@@ -10,7 +10,7 @@ from typing import TypedDict
 
 from benches.compare import machine
 from benches.compare.servers import JVM, Caudal, Servers
-from testbed import PATIENCE, Broken, lifeline
+from tests.testbed import PATIENCE, Broken, lifeline
 
 
 class Report(TypedDict, total=False):

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from testbed import lifeline
+from tests.testbed import lifeline
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 SECTOR_BYTES = 512

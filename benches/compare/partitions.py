@@ -6,7 +6,7 @@ from benches.compare.rows import fleet
 from benches.compare.streams import KIB, Stream
 from benches.runner import command, options
 from benches.runner.row import CAUDAL, Goal, Place, Row, System
-from testbed import lifeline
+from tests.testbed import lifeline
 
 # Records per second, by the number of brokers.
 RATES = {1: 20_000, 3: 10_000}

@@ -8,7 +8,7 @@ from benches.compare.packages import ROOT, Unavailable, output
 from benches.compare.rows import rows
 from benches.compare.streams import SATURATING_RATE
 from benches.runner import command, options
-from testbed import lifeline
+from tests.testbed import lifeline
 
 
 def build() -> Path:

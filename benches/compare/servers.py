@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from benches.compare.packages import Packages, output
-from testbed import PATIENCE, Broken, Broker, free_ports, in_folder, lifeline
+from tests.testbed import PATIENCE, Broken, Broker, free_ports, in_folder, lifeline
 
 # The heap is touched at the start and not during a run. Compiler threads stay, so that their processor time can be read.
 JVM = ["java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-XX:+UseTransparentHugePages", "-XX:-UseDynamicNumberOfCompilerThreads"]

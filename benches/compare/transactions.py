@@ -6,7 +6,7 @@ from pathlib import Path
 from benches.compare.coordinated import FAILOVER, IDEMPOTENT, INTERVAL, TRANSACTIONS
 from benches.runner import command, options
 from benches.runner.row import CAUDAL, Place
-from testbed import lifeline
+from tests.testbed import lifeline
 
 
 def main() -> None:

@@ -5,7 +5,7 @@ import sys
 from typing import Protocol
 
 from benches.figures.measurements import blocks, delayed, fleet, idle, partitions, producers, replays, starts, streams, tls, topics
-from testbed import Broken, lifeline
+from tests.testbed import Broken, lifeline
 
 
 class Measurement(Protocol):

@@ -16,7 +16,7 @@ from benches.compare.light.system import LightClient, Programs
 from benches.compare.loads import JavaLoad
 from benches.compare.servers import Caudal, Servers, data_directories
 from benches.runner.row import Place, Row, Turn
-from testbed import Broken, wait_until
+from tests.testbed import Broken, wait_until
 
 # The memory that the models of one deployment touch in advance. It holds what most rows write.
 PREPARED_MIB = 1536

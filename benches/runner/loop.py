@@ -9,7 +9,7 @@ from benches.compare.packages import Unavailable
 from benches.runner.markdown import number
 from benches.runner.results import JIT_CORES_MAX, Result
 from benches.runner.row import EACH_DURABILITY, KAFKA, Place, Row, Sample, System, Turn, more_is_better
-from testbed import Broken
+from tests.testbed import Broken
 
 FAILURES = (Broken, Unavailable, OSError)
 # The first row of a place has new JVMs, and may warm up this many times longer.

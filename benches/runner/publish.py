@@ -11,7 +11,7 @@ from benches.runner.loop import log
 from benches.runner.markdown import blocks, number, paragraph, table, two_digits
 from benches.runner.results import JIT_CORES_MAX, Comparison, Measured, Result
 from benches.runner.row import COLUMNS, EACH_DURABILITY, KAFKA, SYNCED_KAFKA, Row, Sample, System, more_is_better
-from testbed import Broken
+from tests.testbed import Broken
 
 END = "<!-- to here -->"
 # With less, three Kafka brokers wait for the cores that they share, which they would not on machines of their own.

@@ -13,7 +13,7 @@ from benches.runner import chart, command, options, publish, summary
 from benches.runner.loop import Loop, Timing
 from benches.runner.results import Comparison, Result
 from benches.runner.row import BOTH_SYNC, CAUDAL, EACH_DURABILITY, KAFKA, MEMORY_CAUDAL, SDK, SYNCED_KAFKA, Place, Row, Sample, System, Turn
-from testbed import Broken
+from tests.testbed import Broken
 
 FIRST = Row("first", "a row", Mock(), ("MB/s",), table="one")
 SECOND, THIRD = replace(FIRST, name="second"), replace(FIRST, name="third", table="two")

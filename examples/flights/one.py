@@ -4,7 +4,7 @@ import threading
 
 from examples.flights.producer import TOPIC, Producer
 from examples.flights.verdict import PARTITIONS, check, compare, read_all
-from testbed import in_folder
+from tests.testbed import in_folder
 
 
 def run(binary, lines, folder):

@@ -4,7 +4,7 @@ import subprocess
 import threading
 import time
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 TOPIC = "flights"
 KEY = 11  # the column of the tail number

@@ -9,8 +9,8 @@ set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # Your own brokers may need your profile or your cluster key.
 if [ $# -eq 1 ] && [[ $1 == *:* ]]; then export TESTBED_IS_CLEAN=1; fi
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../../tests/testbed/env.sh"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 

@@ -6,7 +6,7 @@ from contextlib import closing
 
 from examples.flights.producer import TOPIC, Producer
 from examples.flights.verdict import PARTITIONS, check, compare, read_all
-from testbed import in_folder
+from tests.testbed import in_folder
 
 PER_SECOND = 30_000
 WATCHED = 0  # the partition whose leader is killed

@@ -4,7 +4,7 @@ import sys
 from collections import Counter, defaultdict
 
 from examples.flights.producer import FORM, KEY, TOPIC
-from testbed import Broken, lifeline
+from tests.testbed import Broken, lifeline
 
 PARTITIONS = 12
 SUMMED = {"dep_delay": 5, "arr_delay": 8, "air_time": 14, "distance": 15}  # columns

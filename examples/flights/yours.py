@@ -5,7 +5,7 @@ import time
 
 from examples.flights.producer import FORM, TOPIC, Producer
 from examples.flights.verdict import PARTITIONS, compare
-from testbed import Broken, Remote, wait_until
+from tests.testbed import Broken, Remote, wait_until
 
 # How long a record may wait for a leader. Two of three brokers may be dead for so long.
 DELIVERY_TIMEOUT = 600

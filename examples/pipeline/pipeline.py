@@ -14,7 +14,7 @@ from pathlib import Path
 from examples.pipeline import expected, report, warehouse
 from examples.pipeline.evening import MINUTES, Evening, Subscription, Title, at, encode
 from lake.tests.duck import literal
-from testbed import Broken, lifeline
+from tests.testbed import Broken, lifeline
 from tests.engines import connect, postgres
 from tests.engines.brokers import Brokers
 from tests.engines.checks import check, say, wait_until

@@ -3,8 +3,8 @@
 # and Maven. CAUDAL_BIN names a binary; without it, one is built. FLIGHTS_ZIP names a flights.csv.zip that is there already.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../../tests/testbed/env.sh"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 

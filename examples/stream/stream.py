@@ -17,7 +17,7 @@ from contextlib import closing
 from examples.flights.producer import TOPIC, Producer
 from examples.flights.three import PER_SECOND, WATCHED, kill, wait_until_well
 from examples.flights.verdict import PARTITIONS, check, run_example
-from testbed import Broken, in_folder
+from tests.testbed import Broken, in_folder
 
 DAYS = "departures"
 JOB_SECONDS = 300  # for each step of the job

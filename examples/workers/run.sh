@@ -3,8 +3,8 @@
 # CAUDAL_BIN and WORKER_BIN name binaries; without them, they are built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../../tests/testbed/env.sh"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 

@@ -7,7 +7,7 @@ import sys
 import threading
 
 from examples.flights.verdict import check, run_example
-from testbed import PATIENCE, Broken, in_folder, wait_until
+from tests.testbed import PATIENCE, Broken, in_folder, wait_until
 
 TOPIC, PARTITIONS, ORDERS = "orders", 12, 12_000
 

@@ -8,7 +8,7 @@ import pytest
 
 from lake.tests import s3
 from lake.tests.harness import Lake
-from testbed import Broker
+from tests.testbed import Broker
 from tests.engines.programs import Programs, print_logs
 
 NUMBERS = itertools.count()

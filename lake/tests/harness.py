@@ -10,7 +10,7 @@ from duckdb import Error
 from pyiceberg.table import StaticTable
 
 from lake.tests import duck, s3
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 from tests.engines.checks import wait_until
 
 

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 from pyarrow.fs import S3FileSystem
 
-from testbed import free_ports, lifeline
+from tests.testbed import free_ports, lifeline
 from tests.engines.checks import wait_until
 
 BUCKET, USER, PASSWORD, REGION = "tables", "test-user", "test-password", "us-east-1"

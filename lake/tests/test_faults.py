@@ -9,7 +9,7 @@ import time
 from collections import Counter
 
 from lake.tests.harness import metric
-from testbed import free_ports
+from tests.testbed import free_ports
 from tests.engines.checks import check, say, wait_until
 from tests.engines.load import Load
 

@@ -4,7 +4,7 @@ import json
 import os
 from unittest.mock import patch
 
-from testbed import offline
+from tests.testbed import offline
 from tests.kinesis.sdks import Account, Boto3
 from tests.pubsub.servers import running
 

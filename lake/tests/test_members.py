@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Producer
 
 from lake.tests.harness import Lake, metric
-from testbed import PATIENCE, Broker, free_ports
+from tests.testbed import PATIENCE, Broker, free_ports
 from tests.engines.checks import wait_until
 
 KAFKA = f"127.0.0.1:{free_ports(1)[0]}"

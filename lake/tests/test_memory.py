@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lake.tests.harness import Lake, metric
-from testbed import PATIENCE, free_ports, waiting
+from tests.testbed import PATIENCE, free_ports, waiting
 from tests.engines.programs import output
 
 PERIODS, KEYS = 4, 100

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from lake.tests.harness import Lake
-from testbed import Broker
+from tests.testbed import Broker
 from tests.engines.checks import wait_until
 
 UPSERT = ("--mode", "upsert")

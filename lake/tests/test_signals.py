@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from lake.tests.harness import metric
-from testbed import free_ports
+from tests.testbed import free_ports
 from tests.engines.checks import wait_until
 
 

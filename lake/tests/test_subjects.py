@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lake.tests.harness import Lake
-from testbed import Broker
+from tests.testbed import Broker
 
 Register = Callable[[str, str], bytes]
 

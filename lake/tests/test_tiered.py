@@ -1,7 +1,7 @@
 """Topics with tiered storage."""
 
 from lake.tests.harness import Lake
-from testbed import tiered
+from tests.testbed import tiered
 
 
 def test_records_that_are_only_in_remote_storage_become_rows(lake: Lake) -> None:

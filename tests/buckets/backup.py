@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from testbed import Broker, buckets, lifeline
+from tests.testbed import Broker, buckets, lifeline
 from tests.buckets.relay import relay
 
 WRONG_SECRET = "WrongSecretWrong"

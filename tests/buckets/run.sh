@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Runs `caudal backup` and tiered storage against a real object store on loopback. Needs openssl. CAUDAL_BIN: see testbed/env.sh.
+# Runs `caudal backup` and tiered storage against a real object store on loopback. Needs openssl. CAUDAL_BIN: see tests/testbed/env.sh.
 #
 #   run.sh minio      needs minio in PATH, or micromamba to install it
 #   run.sh azurite    needs azurite-blob in PATH, or npm to install it
 #
 # Further arguments name a Python module to run instead, and its arguments after the binary.
 set -Eeuo pipefail
-# shellcheck source=testbed/env.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../testbed/env.sh"
 target=$(cd "$root" && realpath -m "${CARGO_TARGET_DIR:-target}")
 PATH=$PATH:$target/minio/bin:$target/azurite/node_modules/.bin
 

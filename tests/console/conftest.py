@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 from tests.console.sites import Site
 from tests.console.tabs import SERVED, Tab
 

@@ -17,7 +17,7 @@ from confluent_kafka import Consumer
 from PIL import Image
 from playwright.sync_api import expect, sync_playwright
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 from tests.console.conftest import CHROMIUM_FLAGS
 from tests.console.sites import Site
 from tests.console.tabs import Tab

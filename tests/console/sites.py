@@ -6,7 +6,7 @@ from unittest import mock
 
 from confluent_kafka import Producer
 
-from testbed import Cluster, in_folder, wait_until
+from tests.testbed import Cluster, in_folder, wait_until
 
 ADMIN, PASSWORD = "admin", "pässword & more+1"
 

@@ -4,7 +4,7 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import expect
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.console.sites import ADMIN, PASSWORD
 
 # The method and path of every request that the console has served successfully.

@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from playwright.sync_api import expect
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.console.sites import PASSWORD, Site
 
 

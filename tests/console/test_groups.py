@@ -5,7 +5,7 @@ from urllib.parse import quote
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
 
-from testbed import PATIENCE, wait_until
+from tests.testbed import PATIENCE, wait_until
 
 # Characters that mean something in HTML, in a URL and in a shell.
 AWKWARD = "<img src=x onerror=alert(1)> a/b?c=d&e#f 'g\" $h ü"

@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from testbed import PATIENCE, wait_until
+from tests.testbed import PATIENCE, wait_until
 from tests.console.sites import ADMIN, PASSWORD
 from tests.console.test_access import website
 

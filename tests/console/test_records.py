@@ -4,7 +4,7 @@ import json
 
 from playwright.sync_api import expect
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 
 MARKUP = "</pre></td><script>alert(1)</script><img src=x onerror=alert(2)>"
 

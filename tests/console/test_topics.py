@@ -4,7 +4,7 @@ import shlex
 
 from playwright.sync_api import expect
 
-from testbed import wait_until
+from tests.testbed import wait_until
 
 
 def test_a_topic_is_created_listed_and_described(tab, site):

@@ -8,7 +8,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from testbed import lifeline, wait_until
+from tests.testbed import lifeline, wait_until
 
 PACKAGES = Path(__file__).resolve().parents[2] / "packages"
 BINARY = Path(os.environ["CAUDAL_BIN"])

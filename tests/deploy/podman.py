@@ -5,7 +5,7 @@ import shutil
 import subprocess
 from contextlib import contextmanager
 
-from testbed import lifeline
+from tests.testbed import lifeline
 from tests.deploy.containers import PACKAGES, PATIENCE, add_libraries, lay_out_image, run, until
 
 # Podman's default limits can exceed those of the caller.

@@ -6,8 +6,8 @@
 # CAUDAL_BIN names a binary; without it, one is built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../testbed/env.sh"
 use_caudal
 
 why=$(python3 -c 'from tests.faults import network; print(network.unusable() or "")')

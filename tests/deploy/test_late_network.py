@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from testbed import Broker
+from tests.testbed import Broker
 from tests.deploy.containers import BINARY, PATIENCE, run
 from tests.faults.network import ip
 

@@ -9,7 +9,7 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Producer, TopicCollection, TopicPartition, admin
 
-from testbed import PATIENCE, in_folder
+from tests.testbed import PATIENCE, in_folder
 from tests.engines import certificates
 from tests.engines.apache import USER, Apache
 from tests.engines.checks import check, wait_until

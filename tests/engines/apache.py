@@ -3,7 +3,7 @@
 import signal
 import socket
 
-from testbed import free_ports
+from tests.testbed import free_ports
 from tests.engines.checks import say, wait_until
 from tests.engines.programs import output
 

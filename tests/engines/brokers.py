@@ -3,7 +3,7 @@
 import signal
 import time
 
-from testbed import Cluster, free_ports, in_folder
+from tests.testbed import Cluster, free_ports, in_folder
 from tests.engines.checks import check, say, wait_until
 from tests.engines.topics import Topics, newest
 

@@ -6,7 +6,7 @@ import struct
 from dataclasses import dataclass
 from pathlib import Path
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 from tests.engines.apache import self_signed
 from tests.engines.programs import output
 

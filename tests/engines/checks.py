@@ -2,7 +2,7 @@
 
 import time
 
-from testbed import Broken, waiting
+from tests.testbed import Broken, waiting
 
 _STARTED = time.monotonic()
 

@@ -18,7 +18,7 @@ from typing import Any
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, NewTopic
 
-from testbed import PATIENCE, Cluster, free_ports, in_folder
+from tests.testbed import PATIENCE, Cluster, free_ports, in_folder
 from tests.engines.apache import Apache
 from tests.engines.brokers import flags
 from tests.engines.checks import check, wait_until

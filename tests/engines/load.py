@@ -4,7 +4,7 @@ import itertools
 import subprocess
 import threading
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 # About 1,000 lines a second.
 LINES, PAUSE = 50, 0.05

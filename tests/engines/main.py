@@ -8,7 +8,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from testbed import Broken, lifeline
+from tests.testbed import Broken, lifeline
 from tests.engines.brokers import Brokers
 from tests.engines.checks import say
 from tests.engines.programs import Programs, print_logs

@@ -14,7 +14,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.engines.apache import Apache
 from tests.engines.checks import check, say, wait_until
 from tests.engines.load import Load

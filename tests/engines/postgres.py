@@ -8,7 +8,7 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from testbed import Broken, free_ports
+from tests.testbed import Broken, free_ports
 from tests.engines.checks import wait_until
 from tests.engines.programs import output
 

@@ -4,7 +4,7 @@ import signal
 import subprocess
 import sys
 
-from testbed import PATIENCE, Broken, lifeline
+from tests.testbed import PATIENCE, Broken, lifeline
 from tests.engines import checks
 
 

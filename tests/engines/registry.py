@@ -13,7 +13,7 @@ from contextlib import closing
 from pathlib import Path
 from threading import Event
 
-from testbed import Broken, in_folder
+from tests.testbed import Broken, in_folder
 from tests.engines.brokers import Brokers
 from tests.engines.checks import check, wait_until
 from tests.engines.programs import output

@@ -4,7 +4,7 @@ import json
 import urllib.error
 import urllib.request
 
-from testbed import PATIENCE, Broken, free_ports
+from tests.testbed import PATIENCE, Broken, free_ports
 
 # Ignores the proxies of the environment.
 _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Consumer, Producer
 
-from testbed import PATIENCE, free_ports, lifeline
+from tests.testbed import PATIENCE, free_ports, lifeline
 from tests.pubsub.servers import running
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/stream-engines.md"

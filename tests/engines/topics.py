@@ -3,7 +3,7 @@
 import json
 from typing import NamedTuple
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.engines.programs import output
 
 

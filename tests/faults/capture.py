@@ -5,7 +5,7 @@ import socket
 import struct
 import threading
 
-from testbed import Broken
+from tests.testbed import Broken
 
 _ALL_PROTOCOLS, _SO_RCVBUFFORCE, _SOL_PACKET, _PACKET_STATISTICS = 3, 33, 263, 6
 _IPV4, _TCP = 0x0800, 6

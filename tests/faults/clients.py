@@ -12,7 +12,7 @@ import threading
 import time
 import zlib
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 TOPIC = "faults"
 RECORD = r"%p\t%o\t%v\n"

@@ -16,8 +16,8 @@ import sys
 import tempfile
 import time
 
-import testbed
-from testbed import Broken, Cluster, lifeline, loopback_settings
+from tests import testbed
+from tests.testbed import Broken, Cluster, lifeline, loopback_settings
 from tests.faults import clients, seeded
 from tests.faults.clients import finish
 

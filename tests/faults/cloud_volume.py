@@ -15,7 +15,7 @@ from contextlib import closing
 from pathlib import Path
 
 from benches.cloud import models, volumes
-from testbed import Broken, in_folder, lifeline
+from tests.testbed import Broken, in_folder, lifeline
 from tests.faults import clients
 
 TOPIC = "orders"

@@ -14,7 +14,7 @@ import sys
 import tempfile
 import time
 
-from testbed import PATIENCE, Broken, Broker, Cluster, lifeline, loopback_settings
+from tests.testbed import PATIENCE, Broken, Broker, Cluster, lifeline, loopback_settings
 from tests.faults import clients, disk_full, image
 from tests.faults.fsyncgate import BACKED, EXIT_DISK_FAILED, IMAGE
 

@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-from testbed import Broken, Broker, Cluster, lifeline, loopback_settings
+from tests.testbed import Broken, Broker, Cluster, lifeline, loopback_settings
 from tests.faults import clients, image, journal, seeded
 from tests.faults.clients import finish
 

@@ -17,7 +17,7 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from testbed import Broken, Broker, lifeline
+from tests.testbed import Broken, Broker, lifeline
 from tests.faults import clients, image, keyed, seeded
 
 KINDS = ("writing", "renamed", "removed", "expired")

@@ -27,7 +27,7 @@ import tempfile
 import time
 import zlib
 
-from testbed import PATIENCE, Broken, in_folder, lifeline
+from tests.testbed import PATIENCE, Broken, in_folder, lifeline
 from tests.faults import clients, keyed, seeded
 from tests.faults.clients import finish
 

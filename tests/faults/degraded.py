@@ -17,8 +17,8 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from testbed import Broken, lifeline
-from testbed.environment import default_seed
+from tests.testbed import Broken, lifeline
+from tests.testbed.environment import default_seed
 from tests.faults import image, isolated, kafka_clients, released, stale_metadata, transactions
 from tests.faults.degraded_cluster import running
 from tests.faults.degraded_load import Load, progressing, run_once

@@ -9,7 +9,7 @@ import threading
 import time
 from contextlib import ExitStack, closing, contextmanager
 
-from testbed import PATIENCE, Broken, Cluster, wait_until
+from tests.testbed import PATIENCE, Broken, Cluster, wait_until
 from tests.faults import netcuts, network
 from tests.faults.image import Image
 from tests.faults.isolated import HTTP_PORT, KAFKA_PORT, status

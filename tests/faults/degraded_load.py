@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Cluster, wait_until
+from tests.testbed import PATIENCE, Broken, Cluster, wait_until
 from tests.faults import clients, kafka_clients, transaction_load
 from tests.faults.drivers import Driver
 from tests.faults.group import Member, Sheet

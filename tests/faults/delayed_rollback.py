@@ -11,7 +11,7 @@ import tempfile
 import time
 from contextlib import closing
 
-from testbed import Broken, Broker, Cluster, in_folder, lifeline
+from tests.testbed import Broken, Broker, Cluster, in_folder, lifeline
 from tests.faults import released
 
 RELEASE = "50f61259"

@@ -20,7 +20,7 @@ import time
 import urllib.error
 import urllib.request
 
-from testbed import PATIENCE, Broken, Broker, lifeline, wait_until
+from tests.testbed import PATIENCE, Broken, Broker, lifeline, wait_until
 from tests.faults import clients, image, journal, keyed
 
 PARTITIONS, MANY_PARTITIONS = 3, 32

@@ -15,7 +15,7 @@ The programs are in tests/kafka/transactions/ and tests/kafka/go/transactions/.
 import select
 import subprocess
 
-from testbed import PATIENCE, Broken, lifeline
+from tests.testbed import PATIENCE, Broken, lifeline
 
 
 class Driver:

@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time
 
-from testbed import PATIENCE, Broken, Broker, lifeline
+from tests.testbed import PATIENCE, Broken, Broker, lifeline
 from tests.faults import clients, image, journal
 
 PARTITIONS = 64

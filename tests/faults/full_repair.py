@@ -14,7 +14,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from testbed import Broken, Broker, Cluster, lifeline, loopback_settings
+from tests.testbed import Broken, Broker, Cluster, lifeline, loopback_settings
 from tests.faults import disk_full, image
 
 IMAGE = 96  # MiB

@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import time
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 from tests.faults import clients
 
 GROUP = "sharers"

@@ -12,7 +12,7 @@ import sys
 import tempfile
 import time
 
-from testbed import PATIENCE, in_folder, lifeline
+from tests.testbed import PATIENCE, in_folder, lifeline
 from tests.faults import clients, keyed
 from tests.faults.image import Image
 from tests.faults.mixed_load import Load, add_broker, expect, members, placements, probe, running, wait_for_probe

@@ -15,7 +15,7 @@ import time
 import urllib.error
 import urllib.request
 
-from testbed import PATIENCE, Broken, Cluster, lifeline
+from tests.testbed import PATIENCE, Broken, Cluster, lifeline
 from tests.faults import clients, kafka_clients, netcuts, network, seeded
 from tests.faults.clients import finish
 from tests.faults.group import Sheet

@@ -4,7 +4,7 @@ import re
 import urllib.request
 from pathlib import Path
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 
 def metric(broker, name):

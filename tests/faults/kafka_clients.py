@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 
-from testbed import free_ports, in_folder, lifeline
+from tests.testbed import free_ports, in_folder, lifeline
 from tests.faults import clients, seeded
 from tests.faults.clients import finish
 from tests.faults.group import GROUP, Group, Member, Sheet, stop

@@ -10,7 +10,7 @@ import threading
 import time
 import zlib
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 TOPIC = "compacted"
 RECORD = r"%p\t%o\t%k\t%v\n"

@@ -17,9 +17,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from testbed import in_folder, lifeline
-from testbed.cluster import Cluster
-from testbed.waiting import wait_until
+from tests.testbed import in_folder, lifeline
+from tests.testbed.cluster import Cluster
+from tests.testbed.waiting import wait_until
 from tests.faults.kafka_clients import fetched
 
 TOPIC = "orders"

@@ -13,8 +13,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testbed import Broken, Broker, Cluster, lifeline
-from testbed.cluster import free_ports
+from tests.testbed import Broken, Broker, Cluster, lifeline
+from tests.testbed.cluster import free_ports
 
 NAMES = ["one.test", "two.test", "three.test"]
 SLOW_MS = 2000

@@ -15,7 +15,7 @@ import sys
 import tempfile
 import time
 
-from testbed import in_folder, lifeline
+from tests.testbed import in_folder, lifeline
 from tests.faults import clients, seeded
 from tests.faults.clients import finish
 from tests.faults.group import PARTITIONS, Group, Sheet, stop

@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 from unittest import mock
 
-from testbed import PATIENCE, Broken, Broker, Remote, free_ports, in_folder
+from tests.testbed import PATIENCE, Broken, Broker, Remote, free_ports, in_folder
 from tests.faults import clients, kafka_clients, keyed
 from tests.faults.drivers import Driver
 from tests.faults.group import Group, Sheet

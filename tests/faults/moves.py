@@ -13,7 +13,7 @@ import sys
 import tempfile
 import time
 
-from testbed import PATIENCE, Broken, in_folder, lifeline
+from tests.testbed import PATIENCE, Broken, in_folder, lifeline
 from tests.faults import clients, seeded
 from tests.faults.clients import finish
 

@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 
-from testbed import Broken, Broker, Cluster, lifeline
+from tests.testbed import Broken, Broker, Cluster, lifeline
 from tests.faults import clients, network, seeded
 from tests.faults.clients import finish
 

@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 
-from testbed import lifeline
+from tests.testbed import lifeline
 
 _NEW_NET = 0x40000000  # CLONE_NEWNET
 NET, MTU = "10.231.7", "9000"

@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 
-from testbed import Broken, Broker, lifeline
+from tests.testbed import Broken, Broker, lifeline
 from tests.faults import clients, image, journal, seeded
 
 PARTITIONS = 64

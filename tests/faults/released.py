@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 
-from testbed import lifeline
+from tests.testbed import lifeline
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 

@@ -5,8 +5,8 @@
 # CAUDAL_BIN and CHECK_HISTORY name binaries; without them, they are built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../testbed/env.sh"
 use_binary CAUDAL_BIN release/caudal --release -p caudal
 use_binary CHECK_HISTORY debug/check-history --workspace --bin check-history
 

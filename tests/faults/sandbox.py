@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.request import urlopen
 
-from testbed import PATIENCE, Broken, Broker
+from tests.testbed import PATIENCE, Broken, Broker
 from tests.faults.seccomp import without
 
 BINARY = os.path.abspath(os.environ["CAUDAL_BIN"])

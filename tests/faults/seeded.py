@@ -4,7 +4,7 @@ import os
 import random
 import sys
 
-from testbed.environment import default_seed
+from tests.testbed.environment import default_seed
 
 
 def arguments(default):

@@ -4,7 +4,7 @@ import os
 import time
 from unittest import mock
 
-from testbed import Broken, Remote, tiered
+from tests.testbed import Broken, Remote, tiered
 from tests.faults.degraded_cluster import running
 
 RECORDS = 100

@@ -19,7 +19,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Cluster, lifeline
+from tests.testbed import PATIENCE, Broken, Cluster, lifeline
 from tests.faults import clients, clocks, network
 from tests.faults.capture import Capture
 from tests.faults.clients import finish

@@ -7,7 +7,7 @@ import threading
 import time
 from collections import Counter
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 from tests.faults.clients import TOPIC
 from tests.faults.drivers import Driver
 from tests.faults.transaction_check import COMMITTED, UNKNOWN, Transaction

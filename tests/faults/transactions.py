@@ -20,8 +20,8 @@ from collections import Counter
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, free_ports, lifeline
-from testbed.environment import default_seed
+from tests.testbed import PATIENCE, Broken, free_ports, lifeline
+from tests.testbed.environment import default_seed
 from tests.faults import cluster_powercut, image, kafka_clients
 from tests.faults.clients import TOPIC, create_topic
 from tests.faults.drivers import Driver

@@ -26,8 +26,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Broker, Cluster, in_folder, lifeline
-from testbed.broker import without_listener
+from tests.testbed import PATIENCE, Broken, Broker, Cluster, in_folder, lifeline
+from tests.testbed.broker import without_listener
 from tests.faults import clients, journal, keyed, released, seeded
 from tests.faults.clients import finish
 from tests.faults.group import Group, Sheet

@@ -8,7 +8,7 @@ released.py provides the old broker.
 import contextlib
 import time
 
-from testbed import PATIENCE, lifeline
+from tests.testbed import PATIENCE, lifeline
 from tests.faults import clients, released
 from tests.faults.healing import TOPICS, run_scenarios
 from tests.faults.mixed_load import Load, add_broker, expect, members, placements, running, wait_for_probe

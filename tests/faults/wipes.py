@@ -11,7 +11,7 @@ import shutil
 import sys
 import time
 
-from testbed import lifeline
+from tests.testbed import lifeline
 from tests.faults import seeded
 from tests.faults.mixed_load import Load, members, running, wait_for_probe
 

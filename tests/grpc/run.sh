@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # The commands and programs of the guide to gRPC clients.
 # usage: run.sh [PYTEST_ARGUMENT…]
-# `-m long` selects the tests that need go, protoc, node, npm or grpcurl, and the slower ones of Python. CAUDAL_BIN: see testbed/env.sh.
+# `-m long` selects the tests that need go, protoc, node, npm or grpcurl, and the slower ones of Python. CAUDAL_BIN: see tests/testbed/env.sh.
 # VENV names a virtual environment with pytest and grpcio-tools; without it, one is created.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../testbed/env.sh"
 use_caudal
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

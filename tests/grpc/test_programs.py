@@ -17,7 +17,7 @@ import grpc
 import pytest
 from caudal.v1 import stream_pb2, stream_pb2_grpc
 
-from testbed import PATIENCE, Broker, free_ports, lifeline, wait_until
+from tests.testbed import PATIENCE, Broker, free_ports, lifeline, wait_until
 from tests.dev.pages import ROOT, block, blocks, replace
 
 GUIDE = "docs/guides/grpc.md"

@@ -8,7 +8,7 @@ import pytest
 import record_batch
 from caudal.v1 import fetch_pb2, fetch_pb2_grpc, produce_pb2, produce_pb2_grpc, record_pb2
 
-from testbed import PATIENCE, in_folder
+from tests.testbed import PATIENCE, in_folder
 
 TOPIC = record_pb2.TopicRef(name="prices")
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from testbed import PATIENCE, Broken, in_folder, lifeline
+from tests.testbed import PATIENCE, Broken, in_folder, lifeline
 from tests.engines.checks import check, say, wait_until
 from tests.engines.programs import Programs, print_logs
 

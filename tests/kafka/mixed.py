@@ -12,7 +12,7 @@ import os
 import sys
 import tempfile
 
-from testbed import Broken, TimedOut, free_ports, in_folder, lifeline
+from tests.testbed import Broken, TimedOut, free_ports, in_folder, lifeline
 from tests.faults import released
 from tests.kafka.differential.brokers import wait_for
 from tests.kafka.differential.calls import DELETE, SET, TOPIC, first

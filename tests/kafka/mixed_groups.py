@@ -13,7 +13,7 @@ import os
 import sys
 import tempfile
 
-from testbed import Broken, free_ports, in_folder, lifeline, wait_until
+from tests.testbed import Broken, free_ports, in_folder, lifeline, wait_until
 from tests.faults import released
 from tests.kafka.differential.brokers import wait_for
 from tests.kafka.differential.calls import first

@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, lifeline
+from tests.testbed import PATIENCE, Broken, lifeline
 from tests.faults.mixed_load import add_broker, expect, placements, running
 from tests.kafka import tools
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from testbed import lifeline, offline
+from tests.testbed import lifeline, offline
 from tests.kinesis.sdks import Account
 from tests.pubsub.servers import running
 

@@ -5,7 +5,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.kinesis.ledger import KEYS, Ledger, round_of
 from tests.kinesis.sdks import Failed
 

@@ -22,7 +22,7 @@ import boto3
 from botocore import exceptions, xform_name
 from botocore.config import Config
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 from tests.pubsub.servers import java_trust
 
 

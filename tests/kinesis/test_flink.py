@@ -5,7 +5,7 @@ from subprocess import Popen
 
 import pytest
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.engines.flink import LOOPBACK, OPENS
 from tests.kinesis.scenario import Application, Reader, create, survive_faults
 from tests.kinesis.sdks import Account, Boto3, java

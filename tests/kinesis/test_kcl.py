@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from testbed import free_ports, wait_until
+from tests.testbed import free_ports, wait_until
 from tests.kinesis.scenario import Application, create, survive_faults
 from tests.kinesis.sdks import Account, Boto3, java
 

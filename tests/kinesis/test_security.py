@@ -11,7 +11,7 @@ import botocore.auth
 import pytest
 from botocore.exceptions import EventStreamError
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.kinesis.scenario import STREAM, create
 from tests.kinesis.sdks import Account, Boto3, Failed
 

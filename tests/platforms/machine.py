@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from testbed import lifeline, wait_until
+from tests.testbed import lifeline, wait_until
 from tests.platforms.workload import run
 
 ADDRESS = "10.231.7.2"

@@ -5,8 +5,8 @@
 #   arm    QEMU; ARM_BINARIES must name the output of build-arm.sh, and CAUDAL_BIN any binary for this machine
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../testbed/env.sh"
 CAUDAL_BIN=$(realpath -e "${CAUDAL_BIN:?}")
 downloads=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/platforms")
 

@@ -6,7 +6,7 @@ import shutil
 from contextlib import closing
 from pathlib import Path
 
-from testbed import Broker, Remote, in_folder
+from tests.testbed import Broker, Remote, in_folder
 from tests.platforms.machine import ADDRESS, Machine
 from tests.platforms.workload import BINARY, check_records, create_topic, kill_under_load, produce_through, run
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from testbed import PATIENCE, Broker, Cluster, Remote
+from tests.testbed import PATIENCE, Broker, Cluster, Remote
 from tests.faults import seccomp
 from tests.faults.network import ip
 from tests.platforms.workload import BINARY, create_topic, produce_through, run

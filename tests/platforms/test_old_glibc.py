@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from testbed import Broker
+from tests.testbed import Broker
 from tests.faults.network import ip
 from tests.platforms.workload import BINARY, create_topic, kill_under_load, run
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
 
-from testbed import PATIENCE, Broker, Door
+from tests.testbed import PATIENCE, Broker, Door
 
 BINARY = os.environ["CAUDAL_BIN"]
 # Acknowledged before a fault, and again after it. They fill more than one segment.

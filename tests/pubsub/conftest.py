@@ -2,7 +2,7 @@
 
 import os
 
-from testbed import offline
+from tests.testbed import offline
 
 offline.isolate()
 # The children of this process only run other programs, so gRPC need not stop its threads for a fork.

@@ -20,7 +20,7 @@ import sys
 import time
 from pathlib import Path
 
-from testbed import lifeline, wait_until
+from tests.testbed import lifeline, wait_until
 from tests.pubsub.history import History, data_of
 
 HERE = Path(__file__).parent

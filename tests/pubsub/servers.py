@@ -5,7 +5,7 @@ import json
 import os
 import subprocess
 
-from testbed import in_folder
+from tests.testbed import in_folder
 
 
 @contextlib.contextmanager

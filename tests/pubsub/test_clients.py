@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.pubsub.programs import Drivers
 from tests.pubsub.servers import java_trust, lag, running
 

@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from testbed import lifeline, wait_until
+from tests.testbed import lifeline, wait_until
 from tests.pubsub.servers import lag, running
 
 SUBSCRIPTION = "projects/shop/subscriptions/jobs"

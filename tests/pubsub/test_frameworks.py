@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from google.auth.credentials import AnonymousCredentials
 
-from testbed import PATIENCE, lifeline, wait_until
+from tests.testbed import PATIENCE, lifeline, wait_until
 from tests.pubsub.servers import lag, running
 
 

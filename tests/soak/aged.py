@@ -11,7 +11,7 @@ from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from testbed import Broken, Broker
+from tests.testbed import Broken, Broker
 
 SEGMENTS_PER_REPLICA = 10
 # The control partition and the partitions of __groups.

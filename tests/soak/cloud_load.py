@@ -4,7 +4,7 @@ import math
 import threading
 from dataclasses import replace
 
-from testbed import Broken, Remote
+from tests.testbed import Broken, Remote
 from tests.kinesis import scenario
 from tests.kinesis.sdks import Account, Boto3, Failed
 from tests.pubsub.history import data_of

@@ -12,7 +12,7 @@ from contextlib import closing
 from pathlib import Path
 
 from lake.tests import duck
-from testbed import Broken, buckets, free_ports, tiered
+from tests.testbed import Broken, buckets, free_ports, tiered
 from tests.soak import http_load, log_load, schema_load, views
 from tests.soak.site import ADMIN, USER, Program, rack_of
 from tests.soak.views import Record, View

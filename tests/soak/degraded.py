@@ -5,7 +5,7 @@ import re
 import time
 
 from benches.cloud.volumes import FROZEN
-from testbed import Broken, wait_until
+from tests.testbed import Broken, wait_until
 from tests.soak import disks
 from tests.soak.slow_readers import SlowReaders
 

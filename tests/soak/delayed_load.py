@@ -5,7 +5,7 @@ import random
 import time
 from collections import namedtuple
 
-from testbed import PATIENCE, Broken, wait_until
+from tests.testbed import PATIENCE, Broken, wait_until
 from tests.soak.schema_load import kafka_producer
 from tests.soak.site import USER, Program
 from tests.soak.workload import Workload, Writes

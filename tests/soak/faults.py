@@ -6,7 +6,7 @@ import signal
 import time
 from collections import Counter
 
-from testbed import Broken, buckets
+from tests.testbed import Broken, buckets
 from tests.faults import mixed_load, netcuts
 from tests.soak import log_load
 from tests.soak.degraded import DegradedFaults

@@ -1,6 +1,6 @@
 """Grows the cluster from one broker to four, with the steps of docs/guides/growing.md."""
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.faults import mixed_load
 from tests.soak.site import SEEDS
 

@@ -7,7 +7,7 @@ import zlib
 from collections import defaultdict
 from contextlib import closing
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.faults import clients, mixed_load, transaction_load
 from tests.faults.transaction_check import ABORTED, COMMITTED
 from tests.soak.site import SMALL_SEGMENTS

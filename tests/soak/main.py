@@ -20,8 +20,8 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from benches.cloud import models
-from testbed import Broken, lifeline, wait_until
-from testbed.environment import default_seed
+from tests.testbed import Broken, lifeline, wait_until
+from tests.testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
 from tests.soak import copies, delayed_load, growth, log_load, planted, slow_readers, views
 from tests.soak.checks import Checks

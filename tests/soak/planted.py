@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.soak import delayed_load, http_load, log_load, queue_load, sectors
 
 

@@ -11,7 +11,7 @@ import time
 from caudal.v1 import fetch_pb2, queue_pb2
 from caudal.v1.queue_pb2_grpc import QueueServiceStub
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 from tests.pubsub.history import NACK, History, data_of
 from tests.soak.any_broker import AnyBroker
 from tests.soak.schema_load import kafka_producer

@@ -6,7 +6,7 @@ import time
 
 from confluent_kafka import KafkaError, Producer
 
-from testbed import PATIENCE, Broken, tiered
+from tests.testbed import PATIENCE, Broken, tiered
 from tests.soak.site import SMALL_SEGMENTS
 from tests.soak.workload import Workload, Writes
 

@@ -6,7 +6,7 @@ import re
 from collections import namedtuple
 from contextlib import contextmanager
 
-from testbed import wait_until
+from tests.testbed import wait_until
 from tests.faults import damage
 from tests.soak import log_load, views
 from tests.soak.log_load import TOPIC

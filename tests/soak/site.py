@@ -10,8 +10,8 @@ import urllib.request
 from contextlib import closing
 from http.client import HTTPException
 
-from testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifeline
-from testbed.gateway import gateway
+from tests.testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifeline
+from tests.testbed.gateway import gateway
 from tests.faults import network
 from tests.soak import disks
 

@@ -9,7 +9,7 @@ import sys
 import threading
 from contextlib import ExitStack, contextmanager
 
-from testbed import Broken, lifeline
+from tests.testbed import Broken, lifeline
 from tests.soak.copies import LIBRDKAFKA_READER
 from tests.soak.site import PASSWORD
 

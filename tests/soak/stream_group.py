@@ -10,7 +10,7 @@ import grpc
 from caudal.v1.stream_pb2 import ConsumeOpen, ConsumeRequest
 from caudal.v1.stream_pb2_grpc import StreamServiceStub
 
-from testbed import Broken
+from tests.testbed import Broken
 from tests.soak import http_load, log_load
 from tests.soak.load_balancer import load_balancer
 from tests.soak.site import USER, basic_login

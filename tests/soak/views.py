@@ -6,7 +6,7 @@ import time
 from collections import namedtuple
 from dataclasses import dataclass, field
 
-from testbed import Remote
+from tests.testbed import Remote
 from tests.soak import delayed_load, log_load, queue_load, schema_load
 from tests.soak.site import USER
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import confluent_kafka
 
-from testbed import lifeline
+from tests.testbed import lifeline
 from tests.streams.events import Flag, batches, report, settings
 
 TRANSACTION_RECORDS = 10

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Broker, lifeline, wait_until
+from tests.testbed import PATIENCE, Broken, Broker, lifeline, wait_until
 
 NAME = "balancer.caudal.test"
 CLONE_NEWNET = 0x40000000

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from testbed import Broken, in_folder, lifeline, offline
+from tests.testbed import Broken, in_folder, lifeline, offline
 from tests.faults import released
 from tests.streams import haproxy, steps
 from tests.streams.workload import CA, TOPICS, Workload, check

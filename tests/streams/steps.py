@@ -4,7 +4,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from testbed import Broken, Broker
+from tests.testbed import Broken, Broker
 from tests.streams.processes import Client
 from tests.streams.workload import TOPICS, Workload
 

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from testbed import Broken, Broker, Cluster, Remote, wait_until
-from testbed.waiting import T
+from tests.testbed import Broken, Broker, Cluster, Remote, wait_until
+from tests.testbed.waiting import T
 from tests.streams.haproxy import HAProxy
 from tests.streams.history import Delivery, Ending, History, Partition, Step, Stored, violations
 from tests.streams.processes import Client

@@ -29,11 +29,11 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "schema" | "tests/features" | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "libs/schema" | "tests/features" | "examples/kafka/rust" => false,
         "broker/node/protobuf-build" | "cli/input" | "cli/nss" | "cli/stamp" => false,
         "client" => matches!(other, "caudal-proto" | "caudal-schema"),
         "examples/orders" => other == "caudal-client",
-        "display" | "store" => other == "caudal-proto",
+        "libs/display" | "libs/store" => other == "caudal-proto",
         "cli/format" => matches!(other, "caudal-display" | "caudal-input"),
         "cli" => matches!(
             other,
@@ -50,7 +50,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-store"
                 | "caudal-transfer"
         ),
-        "transfer" => {
+        "libs/transfer" => {
             is_protocol || matches!(other, "caudal-client" | "caudal-store" | "caudal-transfer-kafka")
         }
         "broker/tiered" | "broker/config" | "broker/runtime" | "broker/inventory"
@@ -58,7 +58,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         {
             true
         }
-        "transfer/kafka" => is_protocol,
+        "libs/transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(
                 other,

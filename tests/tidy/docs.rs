@@ -55,6 +55,7 @@ fn ticked(line: &str) -> Vec<String> {
         "docs/",
         "examples/",
         "lake/",
+        "libs/",
         ".ci/",
     ];
     let plain = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));

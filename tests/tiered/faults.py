@@ -18,9 +18,9 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from testbed import PATIENCE, Broken, lifeline, tiered, wait_until
-from testbed.environment import default_seed
-from testbed.gateway import State
+from tests.testbed import PATIENCE, Broken, lifeline, tiered, wait_until
+from tests.testbed.environment import default_seed
+from tests.testbed.gateway import State
 from tests.faults import clients, kafka_clients, mixed_load, transaction_check, transaction_load
 from tests.faults.clients import RECORD, TOPIC
 from tests.tiered import objects

@@ -12,7 +12,7 @@ from contextlib import closing
 
 from examples.flights.producer import TOPIC, Producer
 from examples.flights.verdict import PARTITIONS, check, compare
-from testbed import PATIENCE, lifeline, tiered
+from tests.testbed import PATIENCE, lifeline, tiered
 from tests.faults import kafka_clients
 
 

@@ -3,7 +3,7 @@
 import random
 import re
 
-from testbed import Broken, Cluster, tiered
+from tests.testbed import Broken, Cluster, tiered
 from tests.faults.mixed_load import expect
 from tests.tiered import objects
 

@@ -10,8 +10,8 @@ from contextlib import closing
 from email.utils import formatdate
 from urllib.parse import quote, urlencode
 
-from testbed import PATIENCE, Broken
-from testbed.buckets import BUCKET, SECRET, USER, Bucket
+from tests.testbed import PATIENCE, Broken
+from tests.testbed.buckets import BUCKET, SECRET, USER, Bucket
 
 # The name of an object with records: partition, the two parts of its number, and the random suffix.
 RECORDS = re.compile(r"topics/[^/]+/(\d+)/\w+/(\w+)/(\w{3})-(\w{16})$")

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from testbed import PATIENCE, buckets, lifeline, tiered
+from tests.testbed import PATIENCE, buckets, lifeline, tiered
 from tests.tiered import objects
 
 WRONG_SECRET = "WrongSecretWrong"

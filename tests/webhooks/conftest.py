@@ -1,5 +1,5 @@
 """Keeps the workers' client libraries away from Google."""
 
-from testbed import offline
+from tests.testbed import offline
 
 offline.isolate()

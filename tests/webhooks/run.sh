@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Webhooks from the vendors' own libraries, and the scripts, workers and nginx configuration of the guides to webhooks and queues.
 # usage: run.sh [PYTEST_ARGUMENT…]
-# Needs node, npm, openssl, and nginx or apt-get. CAUDAL_BIN: see testbed/env.sh.
+# Needs node, npm, openssl, and nginx or apt-get. CAUDAL_BIN: see tests/testbed/env.sh.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=testbed/env.sh
-source "$here/../../testbed/env.sh"
+# shellcheck source=tests/testbed/env.sh
+source "$here/../testbed/env.sh"
 use_caudal
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from testbed import PATIENCE, Door
+from tests.testbed import PATIENCE, Door
 
 GUIDES = Path(__file__).parents[2] / "docs/guides"
 

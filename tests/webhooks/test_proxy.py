@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from senders import Request, build, guide_block, new_secret, run_guide_commands
 
-from testbed import PATIENCE, free_ports, in_folder, lifeline, wait_until
+from tests.testbed import PATIENCE, free_ports, in_folder, lifeline, wait_until
 
 SECRET = new_secret()
 ENDPOINT = "/v1/webhooks/repo"

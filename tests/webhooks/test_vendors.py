@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 import pytest
 from senders import build, guide_block, new_secret
 
-from testbed import PATIENCE, Remote
+from tests.testbed import PATIENCE, Remote
 
 SECRETS = {scheme: new_secret() for scheme in ("stripe", "github", "shopify", "standard")}
 DATA = {"customer": "José 💳", "cents": 1999}

@@ -13,7 +13,7 @@ import pytest
 from senders import build, guide_block, new_secret, run_guide_commands
 from workers import load_balancer, worker
 
-from testbed import PATIENCE, Broker, in_folder
+from tests.testbed import PATIENCE, Broker, in_folder
 
 SECRET = new_secret()
 DAY = 24 * 3600

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from testbed import lifeline
+from tests.testbed import lifeline
 from tests.webhooks.senders import guide_block
 
 # The interpreter and the file extension for each language of the guide's code.

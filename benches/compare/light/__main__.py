@@ -4,7 +4,7 @@ from pathlib import Path
 
 from benches.compare.light.rows import ROWS
 from benches.runner import command, options
-from testbed import lifeline
+from tests.testbed import lifeline
 
 
 def main() -> None:

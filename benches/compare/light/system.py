@@ -10,7 +10,7 @@ from pathlib import Path
 from benches.compare.light import topics
 from benches.compare.packages import output
 from benches.compare.servers import Servers
-from testbed import PATIENCE, Broken, lifeline
+from tests.testbed import PATIENCE, Broken, lifeline
 
 HERE = Path(__file__).resolve().parent
 

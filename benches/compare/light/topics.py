@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from testbed import PATIENCE, Broken
+from tests.testbed import PATIENCE, Broken
 
 LIST_OFFSETS, METADATA, CREATE_TOPICS, DELETE_TOPICS, INCREMENTAL_ALTER_CONFIGS = 2, 3, 19, 20, 44
 TOPIC_RESOURCE, BROKER_RESOURCE, SET_OPERATION = 2, 4, 0

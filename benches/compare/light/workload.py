@@ -6,7 +6,7 @@ from benches.cloud.load import RECORD_BYTES, SUSTAINED_SHARE, UNBOUNDED_SECONDS,
 from benches.compare.light.system import Arguments
 from benches.runner.deployment import Deployment
 from benches.runner.row import Sample
-from testbed import Broken
+from tests.testbed import Broken
 
 # Far more than the tail that a shard reads by itself, and than a processor's caches.
 REPLAY_BYTES = 256 << 20

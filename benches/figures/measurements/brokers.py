@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-import testbed
-from testbed import Broken, Broker, in_folder, lifeline
+from tests import testbed
+from tests.testbed import Broken, Broker, in_folder, lifeline
 
 from .system import scratch
 

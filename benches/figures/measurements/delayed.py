@@ -15,7 +15,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from testbed import Broken
+from tests.testbed import Broken
 
 from .arguments import add_caudal, add_count
 from .brokers import TIMEOUT, Cluster, running

@@ -25,8 +25,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from testbed import Broken, lifeline
-from testbed.broker import CLOCK_TICKS
+from tests.testbed import Broken, lifeline
+from tests.testbed.broker import CLOCK_TICKS
 
 from .arguments import add_caudal, add_count
 from .brokers import Cluster, output, running

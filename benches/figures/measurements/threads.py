@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from pathlib import Path
 
-from testbed import Broker
+from tests.testbed import Broker
 
 
 def cpu_us(brokers: Iterable[Broker], name_prefix: str = "") -> float:

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any
 
-from testbed import Broken
+from tests.testbed import Broken
 
 from .arguments import add_caudal, add_count, program
 from .brokers import Cluster, output, running

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lake.tests import s3
 from lake.tests.rest.servers import request
-from testbed import free_ports, lifeline
+from tests.testbed import free_ports, lifeline
 from tests.engines.checks import wait_until
 from tests.engines.registry import find_java
 

@@ -15,7 +15,7 @@ from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs
 
-from testbed import PATIENCE, free_ports, lifeline
+from tests.testbed import PATIENCE, free_ports, lifeline
 from tests.engines.checks import wait_until
 from tests.engines.programs import output
 

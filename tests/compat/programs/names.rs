@@ -15,7 +15,7 @@ use super::{ADVICE, freeze, frozen, is_recording};
 const COMMANDS: &str = "cli/src";
 /// The verbs whose JSON is partly defined in files that they share with the console.
 const SHARED: [(&str, &str); 2] =
-    [("cluster", "display/src/health.rs"), ("consume", "display/src/record.rs")];
+    [("cluster", "libs/display/src/health.rs"), ("consume", "libs/display/src/record.rs")];
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).unwrap() {

@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import threading
 
-from testbed import Broken, Broker, TimedOut, free_ports, lifeline, wait_until
+from tests.testbed import Broken, Broker, TimedOut, free_ports, lifeline, wait_until
 from tests.kafka.differential.wire import JAVA, PATIENCE, Connection
 
 ADMIN = "admin"

@@ -13,7 +13,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from testbed import lifeline
+from tests.testbed import lifeline
 from tests.kafka.differential import allowed
 from tests.kafka.differential.brokers import Caudal, Kafka
 from tests.kafka.differential.cases.permissions import USERS

@@ -10,7 +10,7 @@ import threading
 import zipfile
 from pathlib import Path
 
-from testbed import lifeline
+from tests.testbed import lifeline
 
 PATIENCE = 30  # seconds, for anything that is waited for
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]

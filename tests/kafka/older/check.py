@@ -21,7 +21,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Broker, free_ports, lifeline
+from tests.testbed import PATIENCE, Broken, Broker, free_ports, lifeline
 
 
 def programs(directory):

@@ -16,7 +16,7 @@ from contextlib import closing
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from testbed import PATIENCE, Broken, in_folder, lifeline, wait_until
+from tests.testbed import PATIENCE, Broken, in_folder, lifeline, wait_until
 
 PRODUCERS = 30
 

@@ -5,7 +5,7 @@ import itertools
 import pytest
 from google.cloud import pubsub_v1 as pubsub
 
-from testbed import PATIENCE, wait_until
+from tests.testbed import PATIENCE, wait_until
 from tests.pubsub.servers import lag, running
 
 PROJECT_NUMBERS = itertools.count(1)

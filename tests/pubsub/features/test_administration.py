@@ -4,7 +4,7 @@ import grpc
 import pytest
 from google.api_core.exceptions import AlreadyExists, InvalidArgument, MethodNotImplemented, NotFound
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 
 
 def test_lists_have_pages_and_show_only_their_project(project):

@@ -9,7 +9,7 @@ import pytest
 from google.api_core import exceptions
 from google.cloud.pubsub_v1 import types
 
-from testbed import PATIENCE
+from tests.testbed import PATIENCE
 
 pytestmark = pytest.mark.filterwarnings("ignore:The return_immediately flag")
 

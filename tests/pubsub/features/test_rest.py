@@ -12,7 +12,7 @@ from google.auth.credentials import AnonymousCredentials
 from google.oauth2 import service_account
 from google.pubsub_v1 import PublisherClient, SubscriberClient
 
-from testbed import PATIENCE, wait_until
+from tests.testbed import PATIENCE, wait_until
 from tests.pubsub.servers import running
 
 

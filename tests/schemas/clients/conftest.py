@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 
-from testbed import offline
-from testbed.cluster import Cluster
+from tests.testbed import offline
+from tests.testbed.cluster import Cluster
 from tests.pubsub.servers import running
 
 offline.isolate()

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from testbed import in_folder
+from tests.testbed import in_folder
 from tests.schemas.oracles.subject import Subject
 
 

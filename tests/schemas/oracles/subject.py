@@ -9,7 +9,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, Producer
 
-from testbed import PATIENCE, Broker
+from tests.testbed import PATIENCE, Broker
 
 SEEDS = range(int(os.environ.get("CAUDAL_ORACLE_SEEDS", "300")))
 

@@ -5,8 +5,8 @@ import socket
 from collections.abc import Sequence
 from pathlib import Path
 
-from testbed.broker import Broker, Door
-from testbed.waiting import Broken, wait_until
+from tests.testbed.broker import Broker, Door
+from tests.testbed.waiting import Broken, wait_until
 
 # The sockets that reserve ports, until the script exits.
 _RESERVED: list[socket.socket] = []

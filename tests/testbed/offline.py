@@ -2,7 +2,7 @@
 
 import os
 
-from testbed.cluster import free_ports
+from tests.testbed.cluster import free_ports
 
 _INHERITED = ("AWS_", "ECS_", "GOOGLE_", "GCLOUD_", "GCE_", "CLOUDSDK_", "GRPC_", "OTEL_", "PUBSUB_EMULATOR_")
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from email.utils import formatdate
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, free_ports, lifeline, offline, wait_until
+from tests.testbed import PATIENCE, Broken, free_ports, lifeline, offline, wait_until
 
 BUCKET, USER, SECRET = "backups", "dummyuser", "DummySecretDummy"
 

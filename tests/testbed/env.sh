@@ -1,10 +1,10 @@
 # shellcheck shell=bash
 # Sourced by the scripts that start brokers. Sets `root`, and lets `python3 -m` find the repository's modules from any directory.
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 export PYTHONPATH=$root PYTHONDONTWRITEBYTECODE=1
 
 # The caller's profile, cluster key and cloud credentials are not for the brokers and commands of a test.
-for name in $(python3 -I "$root/testbed/environment.py"); do unset "$name"; done
+for name in $(python3 -I "$root/tests/testbed/environment.py"); do unset "$name"; done
 export TESTBED_IS_CLEAN=1
 
 # use_binary VARIABLE FILE CARGO_ARGUMENT…: exports the absolute path of a binary. Unless VARIABLE already names one, it builds FILE

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from testbed import Broken, Cluster, Door, buckets, in_folder
-from testbed.gateway import Gateway, gateway
+from tests.testbed import Broken, Cluster, Door, buckets, in_folder
+from tests.testbed.gateway import Gateway, gateway
 
 # The options of `caudal topic create`.
 TIERED = ("-c", "remote.storage.enable=true", "-c", "retention.ms=-1")

@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from testbed import lifeline
-from testbed.waiting import PATIENCE, Broken, T, wait_until
+from tests.testbed import lifeline
+from tests.testbed.waiting import PATIENCE, Broken, T, wait_until
 
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
