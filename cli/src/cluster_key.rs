@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use caudal_client::Profile;
-use caudal_proto::authority::{ClusterKey, KEY_FILE, KEY_VARIABLE};
+use caudal_net::authority::{ClusterKey, KEY_FILE, KEY_VARIABLE};
 use caudal_proto::secret::Secret;
 
 use crate::args::Global;

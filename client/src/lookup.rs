@@ -4,8 +4,8 @@ use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use caudal_proto::dial::{self, Watched};
-use caudal_proto::resolver::Resolver;
+use caudal_net::dial::{self, Watched};
+use caudal_net::resolver::Resolver;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tonic::codegen::{BoxFuture, Service};

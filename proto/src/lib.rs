@@ -6,7 +6,6 @@
 //! * [`DESCRIPTORS`]: the same as an encoded `FileDescriptorSet`, for reflection.
 //! * [`batch`]: the record batch, the format in which records are sent and stored.
 //! * [`body`]: gRPC messages that are sent without a copy of their batches.
-//! * [`authority`] and [`tls`]: the cluster key, its certificates, and how both sides of a connection verify them.
 //! * [`delay`]: the headers and names of delayed delivery.
 //! * [`name`]: checked names of topics and groups.
 //! * [`partitioner`]: the partition of a key.
@@ -46,26 +45,20 @@ pub mod peer {
     tonic::include_proto!("caudal.peer.v1");
 }
 
-pub mod authority;
 pub mod batch;
 pub mod body;
 pub mod checksum;
 pub mod delay;
-#[doc(hidden)]
-pub mod dial;
 pub mod duration;
 pub mod name;
 pub mod partitioner;
 pub mod redrive;
-#[doc(hidden)]
-pub mod resolver;
 pub mod rpc;
 pub mod scram;
 pub mod secret;
 pub mod sparse;
 pub mod text;
 pub mod timer;
-pub mod tls;
 
 /// The encoded `FileDescriptorSet` of `caudal.v1`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

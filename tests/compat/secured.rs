@@ -10,7 +10,7 @@ use caudal_client::administration::access::{Operation, Resource, Rule};
 use caudal_client::{Client, ClientBuilder, Error, NewRecord, Start};
 use caudal_harness::Broker;
 use caudal_harness::cluster_key::KeyFile;
-use caudal_proto::authority::{ClusterKey, Role};
+use caudal_net::authority::{ClusterKey, Role};
 use caudal_proto::v1::CreateUserKeyRequest;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use caudal_harness::cluster_key::{KeyFile, connect};
 use caudal_harness::{Cli, Fixture, wait};
-use caudal_proto::authority::{Authority, Role};
+use caudal_net::authority::{Authority, Role};
 use caudal_tests::api::Api;
 use caudal_tests::pki::{Ca, Pair, set_file, start_error};
 use caudal_tests::tls::{listeners_for, trusting};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, LazyLock};
 
-use caudal_proto::authority::KEY_VARIABLE;
+use caudal_net::authority::KEY_VARIABLE;
 use serde_json::Value;
 
 use crate::environment;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use caudal_proto::authority::{Authority, ClusterKey, KEY_FILE, Role};
-use caudal_proto::tls::{self, ALPN_H2, PinnedVerifier};
+use caudal_net::authority::{Authority, ClusterKey, KEY_FILE, Role};
+use caudal_net::tls::{self, ALPN_H2, PinnedVerifier};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use tokio::net::TcpStream;

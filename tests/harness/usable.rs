@@ -5,7 +5,7 @@
 
 use caudal_kafka::messages::describe_quorum;
 use caudal_kafka::{ErrorCode, Output, read_response};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::{self, list_offsets_item, topic_ref};

@@ -9,7 +9,7 @@ mod rules;
 use std::ops::{Deref, DerefMut};
 
 use caudal_harness::{Cluster, Fixture, cluster_key, wait};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::{self, AccessRule, PartitionError, UserChange};
 use rustls::ClientConfig;

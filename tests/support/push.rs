@@ -4,7 +4,7 @@ mod webhook;
 
 use crate::api::Stage;
 use caudal_harness::{Broker, cluster_key, wait};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use googleapis_tonic_google_pubsub_v1::google::pubsub::v1 as pb;

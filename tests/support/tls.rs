@@ -2,7 +2,7 @@
 
 use caudal_harness::cluster_key::connect;
 use caudal_harness::{Broker, wait};
-use caudal_proto::tls::client_builder;
+use caudal_net::tls::client_builder;
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 

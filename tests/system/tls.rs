@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use caudal_harness::cluster_key::{channel, connect};
 use caudal_harness::{Broker, Fixture, wait};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1;
 use caudal_tests::api::Api;
 use caudal_tests::pki::{Ca, Pair, set_file};

@@ -25,15 +25,19 @@ const LAYERS: [&str; 15] = [
 
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
-    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-schema");
+    let is_protocol =
+        matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-net" | "caudal-schema");
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "libs/schema" | "tests/features" | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "libs/net" | "libs/schema" | "tests/features" | "examples/kafka/rust" => {
+            false
+        }
         "broker/node/protobuf-build" | "cli/input" | "cli/nss" | "cli/stamp" => false,
-        "client" => matches!(other, "caudal-proto" | "caudal-schema"),
+        "client" => matches!(other, "caudal-proto" | "caudal-net" | "caudal-schema"),
         "examples/orders" => other == "caudal-client",
-        "libs/display" | "libs/store" => other == "caudal-proto",
+        "libs/display" => other == "caudal-proto",
+        "libs/store" => matches!(other, "caudal-proto" | "caudal-net"),
         "cli/format" => matches!(other, "caudal-display" | "caudal-input"),
         "cli" => matches!(
             other,
@@ -44,6 +48,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-broker-balancer"
                 | "caudal-format"
                 | "caudal-input"
+                | "caudal-net"
                 | "caudal-nss"
                 | "caudal-schema"
                 | "caudal-stamp"
@@ -65,6 +70,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 "caudal-proto"
                     | "caudal-client"
                     | "caudal-display"
+                    | "caudal-net"
                     | "caudal-nss"
                     | "caudal-schema"
                     | "caudal-stamp"

@@ -39,8 +39,8 @@ pub(crate) const CLOCKS: &[(&str, &str)] = &[
     ("lake/decode/src/registry/retries.rs", "how long a schema registry has been unavailable"),
     ("lake/src/clock.rs", "commit intervals and progress"),
     ("lake/table/src/clock.rs", "the times of snapshots, and the ages of files"),
-    ("proto/src/dial/order.rs", "how long an address has been silent"),
-    ("proto/src/resolver.rs", "the age of a name lookup"),
+    ("libs/net/src/dial/order.rs", "how long an address has been silent"),
+    ("libs/net/src/resolver.rs", "the age of a name lookup"),
     ("tests/harness/wait.rs", "the limit of a test's wait"),
 ];
 
@@ -54,7 +54,7 @@ const CLOCK_CALLS: &[&str] = &[
 ];
 
 /// The code that applications link.
-const LIBRARIES: &[&str] = &["client/src/", "proto/src/"];
+const LIBRARIES: &[&str] = &["client/src/", "libs/net/src/", "proto/src/"];
 
 /// What changes a whole process. `black_box` keeps an unused allocation, which moves glibc's thresholds when it is freed.
 const PROCESS_WIDE: &[&str] = &[

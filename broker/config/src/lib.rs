@@ -12,7 +12,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use caudal_broker_state::{Budgets, RegistrySettings, TopicDefaults, check_topic_value};
-use caudal_proto::authority::KEY_PREFIX;
+use caudal_net::authority::KEY_PREFIX;
 
 mod console;
 mod error;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
+use caudal_net::authority::{KEY_FILE, KEY_VARIABLE};
 
 use super::settings::Given;
 use super::{Config, ConfigError, SubjectFormat, UserRules};

@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::dial;
-use caudal_proto::tls::{RootVerifier, explain};
+use caudal_net::dial;
+use caudal_net::tls::{RootVerifier, explain};
 use hyper::body::Body;
 use hyper::header::{ACCEPT, HOST, LOCATION, USER_AGENT};
 use hyper::{Request, Response, StatusCode, Uri};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::tls::RootVerifier;
+use caudal_net::tls::RootVerifier;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 

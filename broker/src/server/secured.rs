@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
+use caudal_net::authority::{KEY_FILE, KEY_VARIABLE};
 
 use crate::api::server::SaslPlaintext;
 use crate::config::Config;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use caudal_client::Admin;
-use caudal_proto::authority::ClusterKey;
+use caudal_net::authority::ClusterKey;
 use serde_json::json;
 
 use crate::cluster_key;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use caudal_proto::authority::{Authority, KEY_FILE, KEYS_MAX};
+use caudal_net::authority::{Authority, KEY_FILE, KEYS_MAX};
 use serde_json::json;
 
 use super::{digits, short};

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::authority::AuthorityHash;
-use caudal_proto::dial;
-use caudal_proto::tls::{RootVerifier, client_builder, describe, explain, provider};
+use caudal_net::authority::AuthorityHash;
+use caudal_net::dial;
+use caudal_net::tls::{RootVerifier, client_builder, describe, explain, provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConnection, DigitallySignedStruct, Error, SignatureScheme};

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use caudal_client::Admin;
-use caudal_proto::authority::{ClusterKey, Role};
+use caudal_net::authority::{ClusterKey, Role};
 use serde_json::json;
 
 use crate::context::Context;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use caudal_proto::dial::{self, Watched};
-use caudal_proto::tls::{self, OtherAuthority};
+use caudal_net::dial::{self, Watched};
+use caudal_net::tls::{self, OtherAuthority};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError};

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use caudal_proto::authority::{ClusterKey, Role};
+use caudal_net::authority::{ClusterKey, Role};
+use caudal_net::tls::{self, Certificates, PinnedVerifier, RootVerifier};
 use caudal_proto::secret::Secret;
-use caudal_proto::tls::{self, Certificates, PinnedVerifier, RootVerifier};
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

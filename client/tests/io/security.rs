@@ -5,7 +5,7 @@ use std::fs::write;
 use caudal_client::{
     Client, ClientBuilder, Consumer, Error, ErrorKind, NewRecord, Producer, Profile, Reason, Start,
 };
-use caudal_proto::authority::{Authority, ClusterKey, Role};
+use caudal_net::authority::{Authority, ClusterKey, Role};
 
 use crate::fake::{Cluster, Fault, refusal, soon};
 

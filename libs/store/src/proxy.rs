@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use caudal_proto::dial::{self, Watched};
+use caudal_net::dial::{self, Watched};
 use http::header::{HOST, PROXY_AUTHORIZATION};
 use http::{Request, Response};
 use hyper::body::Incoming;

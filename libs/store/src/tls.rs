@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use caudal_proto::tls::{RootVerifier, client_builder};
+use caudal_net::tls::{RootVerifier, client_builder};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use caudal_proto::dial::{self, Accepted};
+use caudal_net::dial::{self, Accepted};
 use http::header::IF_NONE_MATCH;
 use http::{Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};

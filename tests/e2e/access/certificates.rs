@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use caudal_harness::cluster_key::{KeyFile, connect};
 use caudal_harness::wait;
-use caudal_proto::authority::Authority;
-use caudal_proto::tls::provider;
+use caudal_net::authority::Authority;
+use caudal_net::tls::provider;
 use rcgen::{DnType, DnValue};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use caudal_harness::cluster_key::connect;
 use caudal_kafka::ErrorCode;
+use caudal_net::tls::client_builder;
 use caudal_proto::scram::Mechanism;
-use caudal_proto::tls::client_builder;
 use caudal_tests::kafka::client::Client;
 use caudal_tests::pki::{Ca, assert_explains, params};
 use rustls::RootCertStore;

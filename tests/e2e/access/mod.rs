@@ -19,7 +19,7 @@ mod user_rules;
 
 use base64::Engine;
 use caudal_harness::{cluster_key, wait};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1::{self, AccessRule, Operation, ResourceType, UserChange};
 use caudal_tests::access::*;
 use caudal_tests::api::named;

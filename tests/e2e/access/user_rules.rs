@@ -35,7 +35,7 @@ async fn a_rule_names_an_existing_user_but_never_an_admin() {
     let connect = async |name: &str| -> Tls {
         let pair = ca.issue(&params(name, &[]));
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
-        let key = caudal_proto::tls::provider().key_provider.load_private_key(key).unwrap();
+        let key = caudal_net::tls::provider().key_provider.load_private_key(key).unwrap();
         let mut client = broker.key().anonymous();
         client.client_auth_cert_resolver =
             std::sync::Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![pair.der()], key)));

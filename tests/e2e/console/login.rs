@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use caudal_harness::{Broker, Fixture, wait};
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_tests::console::{Client, LOGIN_FORM, PASSWORD, create_user};
 
 /// One broker with the topic `orders` and the administrator `ann`.

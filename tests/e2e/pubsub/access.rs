@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_harness::cluster_key;
-use caudal_proto::authority::Role;
+use caudal_net::authority::Role;
 use caudal_proto::v1::Operation::{AlterConfigs, Create, Delete, Read, Write};
 use caudal_proto::v1::ResourceType::{Group, Topic};
 use caudal_proto::v1::access_service_client::AccessServiceClient;

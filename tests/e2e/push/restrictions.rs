@@ -44,7 +44,7 @@ async fn an_unlisted_endpoint_gets_nothing_even_if_it_is_set_through_the_queue_s
 async fn a_certificate_from_an_unknown_ca_is_rejected() {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-    let tls = caudal_proto::tls::server_builder()
+    let tls = caudal_net::tls::server_builder()
         .with_no_client_auth()
         .with_single_cert(vec![own.cert.der().clone()], key.into());
     let webhook = Webhook::start(Some(Arc::new(tls.unwrap()).into())).await;

@@ -368,7 +368,7 @@ async fn records_are_forwarded_with_the_permissions_of_the_user_who_set_the_targ
     let mut timer = Timer::with_topics(broker.key().operator(broker.address())).await;
     timer.queues.create_queue(creation(&[])).await.unwrap();
     let id = broker.json("user create ann --no-password")["user"]["id"].as_u64().unwrap();
-    let login = broker.key().client(caudal_proto::authority::Role::User(id));
+    let login = broker.key().client(caudal_net::authority::Role::User(id));
     let mut ann = QueueServiceClient::new(caudal_harness::cluster_key::channel(broker.address(), login));
     for topic in ["later", WAITING, "dead"] {
         broker.ok(format!("access allow ann all {topic} --group timer"));

@@ -10,7 +10,7 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa;
 use aws_lc_rs::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair};
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use caudal_proto::tls::{provider, server_builder};
+use caudal_net::tls::{provider, server_builder};
 use caudal_tests::pki::{Ca, assert_explains, params, self_signed};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;

@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use caudal_client::{Client, ErrorKind};
 use caudal_harness::wait::{self, PATIENCE};
 use caudal_harness::{Broker, Cli, Fixture};
-use caudal_proto::tls::{PinnedVerifier, client_builder};
+use caudal_net::tls::{PinnedVerifier, client_builder};
 use serde_json::{Value, json};
 
 /// A directory with a cluster key and profiles. The broker and the commands run in it, and find the key there.

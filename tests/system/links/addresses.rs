@@ -79,7 +79,7 @@ impl Network {
     fn tls(&self) -> Arc<ServerConfig> {
         let pair = self.ca.issue(&params(NAME, &[NAME]));
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
-        let builder = caudal_proto::tls::server_builder().with_no_client_auth();
+        let builder = caudal_net::tls::server_builder().with_no_client_auth();
         Arc::new(builder.with_single_cert(vec![pair.der()], key).unwrap())
     }
 

@@ -8,7 +8,7 @@ use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::net::tls::{Proof, Tls};
 use caudal_broker_state::{Access, SubjectKind, User};
-use caudal_proto::authority::AuthorityHash;
+use caudal_net::authority::AuthorityHash;
 use tokio::time::timeout;
 
 use super::Security;

@@ -1,7 +1,7 @@
 //! Derives the secrets of access keys.
 
 use aws_lc_rs::hmac;
-use caudal_proto::authority::Authority;
+use caudal_net::authority::Authority;
 
 /// The length of AWS's secrets, in hexadecimal digits.
 const SECRET_DIGITS: usize = 40;

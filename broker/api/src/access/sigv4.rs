@@ -11,7 +11,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::KeyKind;
-use caudal_proto::authority::Authority;
+use caudal_net::authority::Authority;
 use caudal_proto::secret::is_same;
 use tokio::time::sleep;
 

@@ -19,8 +19,8 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use caudal_proto::authority::{Authority, AuthorityHash};
-use caudal_proto::tls::{ALPN_H2, FIRST_BYTE, explain, explained};
+use caudal_net::authority::{Authority, AuthorityHash};
+use caudal_net::tls::{ALPN_H2, FIRST_BYTE, explain, explained};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::net::TcpStream;

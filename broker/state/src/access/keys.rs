@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_proto::authority::AuthorityHash;
+use caudal_net::authority::AuthorityHash;
 
 use super::{Access, User, invalid};
 use crate::limits::{KEYS_MAX, KEYS_PER_USER_MAX};

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::authority::Authority;
+use caudal_net::authority::Authority;
+use caudal_net::tls;
 use caudal_proto::scram::{ClientFirst, ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
-use caudal_proto::{tls, v1 as wire};
+use caudal_proto::v1 as wire;
 use rustls::sign::SingleCertAndKey;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;

@@ -6,7 +6,7 @@ use std::io;
 use bytes::Bytes;
 use caudal_kafka::messages::api_versions;
 use caudal_kafka::{Api, Output, Request, read_response};
-use caudal_proto::dial;
+use caudal_net::dial;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -181,7 +181,7 @@ impl Connection {
         let address = self.address.clone();
         // With TLS 1.3, a rejected client certificate is reported after the handshake.
         if api == Api::ApiVersions && is_tls(error) {
-            return Error::Tls { address, cause: caudal_proto::tls::explain(error) };
+            return Error::Tls { address, cause: caudal_net::tls::explain(error) };
         }
         Error::Disconnected { address, api, cause: describe(error), hint: self.hint }
     }
@@ -195,7 +195,7 @@ async fn secure(socket: TcpStream, address: &str, security: &Security) -> Result
     match TlsConnector::from(config.clone()).connect(name, socket).await {
         Ok(stream) => Ok(Box::new(stream)),
         Err(error) if is_tls(&error) => {
-            Err(Error::Tls { address: address.to_owned(), cause: caudal_proto::tls::explain(&error) })
+            Err(Error::Tls { address: address.to_owned(), cause: caudal_net::tls::explain(&error) })
         }
         Err(error) => Err(cannot_connect(
             address,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use caudal_proto::tls::{self, RootVerifier};
+use caudal_net::tls::{self, RootVerifier};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

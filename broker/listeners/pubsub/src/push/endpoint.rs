@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
-use caudal_proto::dial::{self, Watched};
-use caudal_proto::tls::{RootVerifier, explain};
+use caudal_net::dial::{self, Watched};
+use caudal_net::tls::{RootVerifier, explain};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};

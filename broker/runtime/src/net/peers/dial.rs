@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use caudal_broker_state::Member;
-use caudal_proto::dial::{Unconfirmed, Watched, connect, connect_with};
-use caudal_proto::resolver::Resolver;
+use caudal_net::dial::{Unconfirmed, Watched, connect, connect_with};
+use caudal_net::resolver::Resolver;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

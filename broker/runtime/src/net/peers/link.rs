@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use caudal_broker_base::ids::{NodeId, ShardId};
-use caudal_proto::authority::AuthorityHash;
+use caudal_net::authority::AuthorityHash;
 use caudal_proto::peer::{Class, Envelope, Hello, Purpose};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, oneshot};

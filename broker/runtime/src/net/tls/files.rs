@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_config::{Config, ConfigError, KeySource, read_text};
-use caudal_proto::authority::{ClusterKey, KEY_VARIABLE, KeyError};
-use caudal_proto::tls::{describe, private_key, provider, subject_alt_name};
+use caudal_net::authority::{ClusterKey, KEY_VARIABLE, KeyError};
+use caudal_net::tls::{describe, private_key, provider, subject_alt_name};
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::authority::{AuthorityHash, KeyError, LISTENER_VALIDITY, Role};
-use caudal_proto::tls::{ALPN_H2, Certificates, key_holder, server_builder};
+use caudal_net::authority::{AuthorityHash, KeyError, LISTENER_VALIDITY, Role};
+use caudal_net::tls::{ALPN_H2, Certificates, key_holder, server_builder};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig};

@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use caudal_proto::authority::{AuthorityHash, Role};
-use caudal_proto::tls::{ALPN_H2, explained};
+use caudal_net::authority::{AuthorityHash, Role};
+use caudal_net::tls::{ALPN_H2, explained};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use caudal_broker_config::Config;
-use caudal_proto::authority::{Authority, LISTENER_VALIDITY, Role};
-use caudal_proto::tls::{PinnedVerifier, client_builder, key_holder};
+use caudal_net::authority::{Authority, LISTENER_VALIDITY, Role};
+use caudal_net::tls::{PinnedVerifier, client_builder, key_holder};
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use caudal_proto::authority::{Authority, AuthorityHash, ClusterKey, Role};
-use caudal_proto::tls::{accept_self_signed, provider, verify_role};
+use caudal_net::authority::{Authority, AuthorityHash, ClusterKey, Role};
+use caudal_net::tls::{accept_self_signed, provider, verify_role};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{sasl_authenticate, sasl_handshake};
+use caudal_net::tls;
 use caudal_proto::scram::{Challenge, ClientFirst, Keys, Mechanism};
 use caudal_proto::secret::Secret;
-use caudal_proto::tls;
 use rcgen::generate_simple_self_signed;
 use rustls::RootCertStore;
 use rustls::server::WebPkiClientVerifier;

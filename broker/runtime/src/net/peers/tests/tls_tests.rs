@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use caudal_broker_base::ids::NodeId;
-use caudal_proto::authority::Authority;
+use caudal_net::authority::Authority;
 use caudal_proto::peer::{Class, HelloAnswer, Join, Question, answer, question};
 use tokio::io::BufWriter;
 use tokio::time::{sleep, timeout};
