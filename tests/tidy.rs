@@ -17,6 +17,8 @@ mod docs_samples;
 mod files;
 #[path = "tidy/fixture.rs"]
 mod fixture;
+#[path = "tidy/history.rs"]
+mod history;
 #[path = "tidy/html.rs"]
 mod html;
 #[path = "tidy/modules.rs"]
@@ -81,6 +83,11 @@ fn paths_named_in_documents_exist() {
 #[test]
 fn links_lead_to_sections_that_exist() {
     none(&docs::missing_sections(source::tree()));
+}
+
+#[test]
+fn the_manual_keeps_no_history() {
+    none(&history::breaches(source::tree()));
 }
 
 #[test]
