@@ -35,7 +35,7 @@ Architecture: any
 END
 libraries=$(cd "$scratch" && dpkg-shlibdeps -O "$root"/usr/bin/*)
 libraries=${libraries#shlibs:Depends=}
-# "caudal VERSION (build BUILD)" gives VERSION+BUILD. Before 0.3.0 there is only the version.
+# "caudal VERSION (build BUILD)" gives VERSION+BUILD.
 version=$("$binary" --version | sed -E 's/^caudal //; s/ \(build (.*)\)$/+\1/')
 cat >"$root/DEBIAN/control" <<END
 Package: caudal

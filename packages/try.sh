@@ -2,7 +2,7 @@
 # Installs the Debian package on a copy of this machine's root, lays out the container's root, and in each starts the broker as
 # it is started there, writes a record, reads it and loads it into a table. Needs root, overlayfs and dpkg-dev. Nothing of the machine
 # is changed, and its ports are not used: all that is mounted, written and started here is gone with its namespaces.
-# The package is installed as an upgrade of older ones. CAUDAL_RELEASED may name a binary of 0.1.0 or 0.2.0 for the first of them.
+# The package is installed as an upgrade of older ones. CAUDAL_RELEASED may name a binary of the previous release for the first of them.
 # usage: try.sh BINARY LAKE_BINARY
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -91,8 +91,7 @@ root=$scratch/debian
 mkdir "$root" "$scratch/changed" "$scratch/work"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$scratch/changed,workdir=$scratch/work" "$root"
 system "$root"
-# Both 0.1.0 and 0.2.0 call themselves 0.1.0.
-upgrade_to "${CAUDAL_RELEASED:-$(older 0.1.0)}"
+upgrade_to "${CAUDAL_RELEASED:-$(older '0.8.0 (build 20200101000000.nogit)')}"
 echo '# edited by the operator' >>"$root/etc/caudal/broker.toml"
 # Builds of this version: two commits of one second whose hashes sort the other way, and a later one without Git.
 read -r _ version _ < <("$binary" --version)

@@ -40,7 +40,7 @@ resources:
 
 clusterDomain: cluster.local
 
-# Further names and addresses for the certificates that the brokers issue, such as a load balancer's. It needs an image of 0.8.0 or later.
+# Further names and addresses for the certificates that the brokers issue, such as a load balancer's.
 # For example: [caudal.example.com, 203.0.113.7]
 tlsHosts: []
 

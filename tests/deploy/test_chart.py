@@ -101,14 +101,7 @@ def test_settings_reach_the_broker_unchanged(tmp_path):
         assert re.search(f"^{key} +{re.escape(value)} ", effective, re.M), effective
 
 
-@pytest.mark.parametrize("tag", ["0.7.0", "v0.6.0-arm64", "stable", "1"])
-def test_an_image_that_may_be_older_gets_only_settings_of_older_releases(tag):
-    [container] = render(image={"repository": "caudal", "tag": tag})["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-    keys = {word.split("=")[1] for word in container["args"] if word.startswith("--set=")}
-    assert keys == {"security.require", "peer.listen", "node.host", "grpc.advertise", "peer.advertise", "kafka.advertise"}
-
-
-@pytest.mark.parametrize(("tag", "further"), [("", []), ("0.10.0-rc1", None), ("stable", ["caudal.example.org", "203.0.113.7"])])
+@pytest.mark.parametrize(("tag", "further"), [("", []), ("stable", None), ("stable", ["caudal.example.org", "203.0.113.7"])])
 def test_certificates_get_the_names_of_the_service_and_further_ones(tmp_path, tag, further):
     values = {"image": {"repository": "caudal", "tag": tag}, "tlsHosts": further}
     [container] = render(**values)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
@@ -146,7 +139,6 @@ def test_each_broker_can_have_its_zone_as_its_rack(tmp_path):
         ({"replicas": 5}, "'replicas' not allowed"),
         ({"zoneAsRack": True, "settings": {"node": {"rack": "a"}}}, "remove node.rack"),
         ({"settings": {"tls": {"hosts": ["a.org"]}}}, "move the names from settings to tlsHosts"),
-        ({"image": {"repository": "caudal", "tag": "0.7.0"}, "tlsHosts": ["a.org"]}, "needs an image of 0.8.0"),
         ({"podLabels": {"app.kubernetes.io/name": "other"}}, "remove it from podLabels"),
         ({"release": "a.b"}, "choose another release name"),
     ],

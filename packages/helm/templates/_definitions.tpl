@@ -12,21 +12,11 @@
 {{ include "caudal.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/*
-The value of tls.hosts: the names of the Service, and tlsHosts. A broker before 0.8.0 does not start with that setting, so the value
-is empty unless the image's tag is a later version or tlsHosts is set.
-*/}}
+{{/* The value of tls.hosts: the names of the Service, and tlsHosts. */}}
 {{- define "caudal.tlsHosts" -}}
-{{- $version := regexFind "^v?[0-9]+\\.[0-9]+\\.[0-9]+" (.Values.image.tag | default .Chart.AppVersion) -}}
-{{- $isOlder := regexMatch "^v?0\\.[0-7]\\." $version -}}
-{{- if and $isOlder .Values.tlsHosts -}}
-{{- fail (printf "tlsHosts needs an image of 0.8.0 or later, but image.tag is %s: remove tlsHosts" .Values.image.tag) -}}
-{{- end -}}
-{{- if or .Values.tlsHosts (and $version (not $isOlder)) -}}
 {{- $name := include "caudal.name" . -}}
 {{- $qualified := printf "%s.%s" $name .Release.Namespace -}}
 {{- concat (list $name $qualified (print $qualified ".svc") (include "caudal.domain" .)) (.Values.tlsHosts | default list) | join "," -}}
-{{- end -}}
 {{- end }}
 
 {{- define "caudal.selector" -}}

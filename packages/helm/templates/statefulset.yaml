@@ -86,9 +86,7 @@ spec:
             - --set=grpc.advertise=$(POD_NAME).{{ $domain }}:7171
             - --set=peer.advertise=$(POD_NAME).{{ $domain }}:7172
             - --set=kafka.advertise=$(POD_NAME).{{ $domain }}:9092
-            {{- with include "caudal.tlsHosts" . }}
-            - {{ print "--set=tls.hosts=" . | quote }}
-            {{- end }}
+            - {{ print "--set=tls.hosts=" (include "caudal.tlsHosts" .) | quote }}
             {{- if .Values.zoneAsRack }}
             - --set=node.rack=$(ZONE)
             {{- end }}
