@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
-      # Some parts build earlier releases from the history.
+      # Some parts build the previous release from the history.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

@@ -19,13 +19,12 @@ from pathlib import Path
 
 from tests.testbed import Broken, lifeline
 from tests.testbed.environment import default_seed
-from tests.faults import image, isolated, kafka_clients, released, stale_metadata, transactions
+from tests.faults import image, isolated, kafka_clients, stale_metadata, transactions
 from tests.faults.degraded_cluster import running
 from tests.faults.degraded_load import Load, progressing, run_once
 
 SHORT = ("link", "frozen", "mtu")
-ALL = (*SHORT, "other-link", "one-way-link", "throttled", "lossy", "starved", "stale", "mixed")
-RELEASE_0_5 = "64686283"
+ALL = (*SHORT, "other-link", "one-way-link", "throttled", "lossy", "starved", "stale")
 
 
 def unusable():
@@ -87,19 +86,14 @@ def survive(name, cluster, load):
     run_once("after the fault", load.new_clients([victim]))
 
 
-def run(name, binaries, checker, directory, start_load):
+def run(name, binary, checker, directory, start_load):
     if name == "stale":
-        stale_metadata.run(binaries, directory)
+        stale_metadata.run(binary, directory)
         return
-    with running(binaries, directory, has_images=name == "frozen") as cluster, ExitStack() as stack:
+    with running(binary, directory, has_images=name == "frozen") as cluster, ExitStack() as stack:
         cluster.choose_victim(is_controller=not name.endswith("link"))
         load = start_load(stack, cluster, directory)
-        if name == "mixed":
-            with progressing("longest wait", load.steps()):
-                stale_metadata.expire_under_each_release(cluster)
-                run_once("afterwards", load.new_clients(cluster.brokers))
-        else:
-            survive(name, cluster, load)
+        survive(name, cluster, load)
         load.verify(checker)
 
 
@@ -114,7 +108,6 @@ def main():
 
     with tempfile.TemporaryDirectory(prefix="caudal-degraded-") as scratch:
         # Downloads and builds come first, because the namespaces have no route to the outside.
-        older = released.binary(RELEASE_0_5) if "mixed" in names else None
         drivers = {client: command[:-1] for client, command in transactions.client_commands("", scratch).items()}
         start_load = partial(Load, programs=kafka_clients.fetched(), drivers=drivers)
         for name in names:
@@ -122,7 +115,7 @@ def main():
             began = time.monotonic()
             directory = Path(tempfile.mkdtemp(dir=scratch))
             try:
-                run(name, [binary, binary, older if name == "mixed" else binary], checker, directory, start_load)
+                run(name, binary, checker, directory, start_load)
             except Broken as failure:
                 for log in sorted(directory.glob("*.log")):
                     print(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-20:], sep="\n", file=sys.stderr)

@@ -127,14 +127,12 @@ def expect_disconnect(address):
 
 
 @contextmanager
-def running(binaries, directory, has_images=False):
-    """The first binary also runs all commands."""
+def running(binary, directory, has_images=False):
     with ExitStack() as stack:
-        hosts = stack.enter_context(network.Network(len(binaries))).hosts
+        hosts = stack.enter_context(network.Network(3)).hosts
         disks = [stack.enter_context(Image(4096)) for _ in hosts if has_images]
-        cluster = stack.enter_context(closing(DegradedCluster(list(netcuts.brokers(binaries[0], directory, hosts)), hosts, disks)))
-        for broker, host, binary in zip(cluster.brokers, hosts, binaries):
-            broker.binary = binary
+        cluster = stack.enter_context(closing(DegradedCluster(list(netcuts.brokers(binary, directory, hosts)), hosts, disks)))
+        for broker, host in zip(cluster.brokers, hosts):
             broker.settings.remove("http.listen=127.0.0.1:0")
             broker.settings += [f"kafka.listen={host.address}:{KAFKA_PORT}", f"http.listen={host.address}:{HTTP_PORT}"]
             broker.settings += ["shards=2", "kafka.follower_fetching=true", f"node.rack={cluster.rack(broker)}"]

@@ -56,5 +56,5 @@ fault leader_epochs kafka_clients
 fault wipes kafka_clients "${rounds:-1}"
 fault isolated isolated "${rounds:-1}"
 fault degraded degraded
-# It builds brokers of earlier releases.
+# It builds the broker of the previous release.
 if [ ${#wanted[@]} -gt 0 ]; then fault upgrade upgrade "${rounds:-1}"; fi

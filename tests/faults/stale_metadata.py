@@ -1,10 +1,10 @@
-"""The scenarios of degraded.py in which settings, topics and users change."""
+"""The scenario of degraded.py in which settings, topics and users change."""
 
 import os
 import time
 from unittest import mock
 
-from tests.testbed import Broken, Remote, tiered
+from tests.testbed import Broken, Remote
 from tests.faults.degraded_cluster import running
 
 RECORDS = 100
@@ -24,11 +24,6 @@ def count(cluster, topic):
     return len(cluster.must("consume", topic, "-o", "start", "-e").splitlines())
 
 
-def has_expired(cluster, topic):
-    """A consumer cannot tell, because it fails if its records are deleted while it reads."""
-    return all(partition["log_start"] == RECORDS for partition in tiered.partitions(cluster, topic))
-
-
 def change(cluster, *command):
     """The command must succeed, and name the broker that it has not reached."""
     code, _, errors = cluster.healthy.run(*command)
@@ -36,12 +31,12 @@ def change(cluster, *command):
         raise Broken(f"`{' '.join(command)}` exited with code {code}, and must name node {cluster.victim.node}: {errors}")
 
 
-def run(binaries, directory):
+def run(binary, directory):
     """Cuts the link between the controller and one broker of a secured cluster."""
     key = directory / "cluster.key"
-    Remote(binaries[0], "127.0.0.1:0").must("security", "init", "--cluster-key", str(key))
+    Remote(binary, "127.0.0.1:0").must("security", "init", "--cluster-key", str(key))
     environment = {"CAUDAL_CLUSTER_KEY": key.read_text(), "XDG_CONFIG_HOME": str(directory)}
-    with mock.patch.dict(os.environ, environment), running(binaries, directory) as cluster:
+    with mock.patch.dict(os.environ, environment), running(binary, directory) as cluster:
         cluster.choose_victim(is_controller=False)
         victim = cluster.victim
         controller = cluster.healthy.brokers[0]
@@ -94,19 +89,3 @@ def run(binaries, directory):
 
 def demotions(asked):
     return {node["node_id"]: node["demotion"] for node in asked.json("cluster", "nodes")["nodes"] if node["demotion"]}
-
-
-def expire_under_each_release(cluster):
-    """A controller of 0.5.0 cannot confirm deletions, and a broker of 0.5.0 does not request that."""
-    for controller in (cluster.brokers[-1], cluster.brokers[0]):
-        cluster.make_controller(controller)
-        topics = {f"expiring-{controller.node}-{replicas}": replicas for replicas in ("1", "3")}
-        for topic, replicas in topics.items():
-            create(cluster, topic, "-r", replicas, "-c", "retention.ms=1s", "-c", "segment.ms=1s")
-        for topic in topics:
-            cluster.wait_until(f"the records of {topic} expire", lambda topic=topic: has_expired(cluster, topic), 1)
-            if count(cluster, topic):
-                raise Broken(f"a consumer still reads expired records of {topic}")
-        if cluster.control_leader() is not controller:
-            raise Broken("REJECTED: the controller changed while the records expired")
-        cluster.wait_until_well()

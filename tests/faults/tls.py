@@ -3,7 +3,7 @@
 usage: python3 -m tests.faults.tls CAUDAL CHECK_HISTORY
 
 The first cluster is set up from nothing, as the manual says. Its key is changed; a broker joins whose clock is wrong by a year;
-another is removed and tries to return. The second runs in plaintext, with $CAUDAL_RELEASED if that is set, and moves over.
+another is removed and tries to return. The second runs in plaintext, and moves over.
 The network has no name server. How long nothing was acknowledged is measured and decides nothing.
 """
 
@@ -206,7 +206,6 @@ def plaintext_settings(broker):
 
 def restart(client, broker, *settings):
     broker.stop()
-    broker.binary = client.binary
     broker.configure(*settings)
     broker.start()
     client.wait_until_well()
@@ -215,7 +214,6 @@ def restart(client, broker, *settings):
 def move_over(cluster, _, history, cleanup):
     anonymous = Remote(cluster)
     for broker in cluster.brokers:
-        broker.binary = os.environ.get("CAUDAL_RELEASED", broker.binary)
         broker.configure(*plaintext_settings(broker))
     cluster.start()
     with Capture(PLANTED.encode()) as control:
@@ -266,8 +264,6 @@ def main():
     if why or len(sys.argv) != 3:
         sys.exit(f"tls: {why}" if why else __doc__)
     binary, checker = map(os.path.abspath, sys.argv[1:])
-    if "CAUDAL_RELEASED" in os.environ:
-        os.environ["CAUDAL_RELEASED"] = os.path.abspath(os.environ["CAUDAL_RELEASED"])
     with network.Network(4) as net:
         for scene in (from_nothing, move_over):
             run(scene, binary, checker, net.hosts)

@@ -48,7 +48,7 @@ def main():
         for number in range(count):
             wipe_all(cluster, [None, wipe, restart] if number else [None])
         cluster.wait_until("the predecessors have retired", lambda: members(cluster) == sorted(broker.node for broker in cluster.brokers))
-        # Scripts that were written for 0.3.0 do this.
+        # Removing a broker that has already retired succeeds.
         cluster.must("cluster", "remove", "1", "--yes")
         load.finish(checker)
 

@@ -1,10 +1,9 @@
-"""Group requests that release 0.2.0 rejected or handled differently leave a state that an older broker takes over.
+"""Group requests leave a state that a broker of the previous release takes over.
 
 usage: python3 -m tests.kafka.mixed_groups KAFKA_JARS CAUDAL
 
-For releases 0.2.0 and 0.3.0, the coordinator runs the current code, and its two followers run the release. They found the cluster
-together, so it starts at a format level that all support. One follower takes over. In the end all three restart with the release,
-from their snapshots.
+The release founds the cluster. The coordinator is upgraded to the current code, and its two followers are not. One follower takes
+over. In the end all three restart with the release, from their snapshots.
 """
 
 import contextlib
@@ -86,7 +85,6 @@ def run(codec, directory, old, new):
     for broker, port in zip(cluster.brokers, ports):
         broker.settings.append(f"kafka.listen=127.0.0.1:{port}")
     upgraded, connection = cluster.brokers[0], connections[0]
-    upgraded.binary = new
 
     def coordinated_group(kind):
         names = [f"{kind}-{number}" for number in range(100)]
@@ -101,8 +99,11 @@ def run(codec, directory, old, new):
     with contextlib.closing(cluster):
         cluster.start()
         cluster.must("topic", "create", "t", "-p", str(len(OFFSETS)), "-r", "3")
+        upgraded.stop()
+        upgraded.binary = new
+        upgraded.start()
         cluster.wait_until_well()
-        # A broker that was slow to start may have won no election. After a stall, it receives no leadership for 30 s.
+        # The restart has moved its leaderships away. After a stall, it receives none for 30 s.
         wait_until("the upgraded broker coordinates groups", is_balanced, seconds=120, interval=0.2, details=cluster.tail)
 
         expected = {}
@@ -133,10 +134,9 @@ def run(codec, directory, old, new):
 
 def main():
     jars, new = sys.argv[1], os.path.abspath(sys.argv[2])
-    for commit_id in released.releases(since_level=2, until_level=3):
-        with contextlib.closing(Codec(jars)) as codec, tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
-            run(codec, directory, released.binary(commit_id), new)
-        print(f"{commit_id} takes over groups: ok", flush=True)
+    with contextlib.closing(Codec(jars)) as codec, tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
+        run(codec, directory, released.binary(), new)
+    print(f"{released.VERSION} takes over groups: ok", flush=True)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 usage: python3 -m tests.streams.main CAUDAL [STEP…]
 
-The steps are those of `steps.py`, which share one cluster, and `mixed`, which has its own with two brokers of 0.7.0.
+The steps are those of `steps.py`, which share one cluster, and `mixed`, which has its own with two brokers of the previous release.
 `run.sh` installs the libraries and generates the stubs. After a failure, the logs and the clients' events are kept.
 """
 
@@ -20,8 +20,6 @@ from tests.faults import released
 from tests.streams import haproxy, steps
 from tests.streams.workload import CA, TOPICS, Workload, check
 
-# 0.7.0, the last release without Publish and Consume.
-OLD_RELEASE = "a7338467"
 MEMBERS = 3
 # On a busy machine, a starved broker would withdraw and end its streams, although no step has touched it.
 SETTINGS = ["cluster.demotion=false"]
@@ -52,16 +50,20 @@ def running(binary: str, old_binary: str = "") -> Iterator[Workload]:
         Path(CA).write_bytes(subprocess.run([binary, "security", "authority", "--pem"], check=True, capture_output=True).stdout)
 
         cluster = stack.enter_context(closing(in_folder(binary, directory, 3, SETTINGS, ["kafka", "http"])))
-        current = cluster.brokers[:1] if old_binary else cluster.brokers
+        first = cluster.brokers[0]
         for broker in cluster.brokers:
             broker.settings.remove("http.listen=127.0.0.1:0")
-            if broker in current:
-                broker.settings.append(f"tls.hosts={haproxy.NAME}")
-            else:
-                broker.binary = old_binary
+            broker.settings.append(f"tls.hosts={haproxy.NAME}")
+            broker.binary = old_binary or binary
         cluster.start()
 
-        balancer = stack.enter_context(closing(haproxy.HAProxy(current, CA)))
+        # As in a rolling upgrade, the release has founded the cluster.
+        if old_binary:
+            first.stop()
+            first.binary = binary
+            first.start()
+
+        balancer = stack.enter_context(closing(haproxy.HAProxy([first] if old_binary else cluster.brokers, CA)))
         load = stack.enter_context(closing(Workload(cluster, balancer)))
         load.prepare()
         balancer.wait_until_all_are_ready()
@@ -119,33 +121,20 @@ def choose_group_of_old_coordinator(load: Workload) -> None:
         load.admin.must("group", "seek", load.group, "--topic", "orders", "--to", "start", "--execute")
         if load.coordinator() is not load.cluster.brokers[0]:
             return
-    raise Broken("no broker of 0.7.0 coordinates a group")
-
-
-def check_unimplemented(load: Workload) -> None:
-    old = load.cluster.brokers[1]
-    publisher = load.start_thin("publish", old, topic="orders", log=load.logs["orders"])
-    member = load.start_thin("consume", old, group="unserved", open={"topics": ["orders"]})
-    for client, kind in ((publisher, "failed"), (member, "ended")):
-        load.wait_for_more([client], kind)
-        client.kill()
-        if client.events(kind)[-1]["status"] != "UNIMPLEMENTED":
-            raise Broken(f"a broker of 0.7.0 did not respond with UNIMPLEMENTED:\n{client.tail()}")
+    raise Broken("no broker of the release coordinates a group")
 
 
 def run_mixed(binary: str, old_binary: str) -> None:
     with running(binary, old_binary) as load:
-        load.knows_names = False
         choose_group_of_old_coordinator(load)
         start_clients(load)
         steps.join_and_leave(load)
-        check_unimplemented(load)
 
         new = load.cluster.brokers[0]
         leaders = {partition["leader_node"] for partition in load.admin.json("cluster", "partitions", "orders")["partitions"]}
         if load.coordinator() is new or leaders == {new.node}:
-            raise Broken("the brokers of 0.7.0 no longer lead partitions and coordinate the group")
-        steps.restart(load, load.coordinator(), "the coordinator of 0.7.0 is killed", is_killed=True)
+            raise Broken("the brokers of the release no longer lead partitions and coordinate the group")
+        steps.restart(load, load.coordinator(), "the coordinator of the release is killed", is_killed=True)
         load.stop_publishers()
         load.finish()
 
@@ -155,10 +144,8 @@ def main() -> None:
     names = sys.argv[2:] or known
     if len(sys.argv) < 2 or not set(names) <= set(known):
         sys.exit(f"usage: python3 -m tests.streams.main CAUDAL [STEP…]\nsteps: {' '.join(known)}")
-    if "mixed" in names and OLD_RELEASE not in released.releases():
-        sys.exit(f"the mixed cluster needs 0.7.0: set CAUDAL_FROM={OLD_RELEASE}, or unset it")
     binary = os.path.abspath(sys.argv[1])
-    old_binary = released.binary(OLD_RELEASE) if "mixed" in names else ""
+    old_binary = released.binary() if "mixed" in names else ""
     offline.isolate()
     # gRPC would send the connections to the load balancer's name to the closed proxy.
     os.environ["no_proxy"] += f",{haproxy.NAME}"
@@ -168,7 +155,7 @@ def main() -> None:
             print("--- three brokers behind HAProxy", flush=True)
             run_faults(binary, faults)
         if old_binary:
-            print("--- one broker behind HAProxy, and two of 0.7.0", flush=True)
+            print(f"--- one broker behind HAProxy, and two of {released.VERSION}", flush=True)
             run_mixed(binary, old_binary)
     except Broken as error:
         sys.exit(f"FAILED: {error}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Publish and Consume through HAProxy, under faults and in a cluster with brokers of 0.7.0. Needs root, haproxy and iproute2.
+# Publish and Consume through HAProxy, under faults and in a cluster with brokers of the previous release. Needs root, haproxy and iproute2.
 # usage: run.sh [STEP…]    (default: all; see main.py)
-# CAUDAL_BIN: see examples/brokers.sh. CAUDAL_FROM and CAUDAL_RELEASED: see tests/faults/released.py.
+# CAUDAL_BIN: see examples/brokers.sh. CAUDAL_RELEASED: see tests/faults/released.py.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=examples/brokers.sh

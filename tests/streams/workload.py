@@ -32,8 +32,6 @@ class Workload:
         # For commands. It omits a broker that is down or frozen.
         self.admin = Remote(cluster.binary, cluster.address)
         self.group = "billing"
-        # A coordinator of 0.7.0 does not learn the names of members that another broker holds.
-        self.knows_names = True
         self.logs = {topic: f"{topic}#1" for topic in TOPICS}
         self.history = History(compacted={self.logs["profiles"]})
         self.clients: list[Client] = []
@@ -63,10 +61,8 @@ class Workload:
         self.clients.append(Client(enter, module, role, defaults | options))
         return self.clients[-1]
 
-    def start_thin(self, role: str, direct: Broker | None = None, **options: Any) -> Client:
-        """Starts a client behind the load balancer, unless `direct` names a broker."""
-        if direct:
-            return self._start((), "thin_clients", role, {"address": direct.address, **options})
+    def start_thin(self, role: str, **options: Any) -> Client:
+        """Starts a client behind the load balancer."""
         return self._start(self.haproxy.enter, "thin_clients", role, {"address": self.haproxy.address, **options})
 
     def start_full(self, role: str, **options: Any) -> Client:
@@ -123,7 +119,7 @@ class Workload:
             if not all(member["assigned"] and not member["releasing"] for member in group["members"]):
                 return None
             names = {member["client"].partition("/")[0] for member in group["members"]}
-            return group if not self.knows_names or names == {member.stream() for member in members} else None
+            return group if names == {member.stream() for member in members} else None
 
         return self.wait(f"the group is stable with {', '.join(member.name for member in members)}", stable)
 

@@ -1,6 +1,5 @@
 """A broker as a process, and `caudal` commands against brokers."""
 
-import functools
 import json
 import os
 import signal
@@ -69,14 +68,6 @@ class Remote(Door):
         self.binary, self.address = binary, address
 
 
-@functools.cache
-def without_listener(binary: str, name: str) -> list[str]:
-    """The flags that disable an optional listener, whose port only one broker of a machine can have. Older releases do not know the key."""
-    flags = ["--set", f"{name}.listen="]
-    asked = [binary, "serve", *flags, "--check"]
-    return flags if subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True).returncode == 0 else []
-
-
 class Broker(Door):
     """`caudal serve` over one folder. Unless its settings say otherwise every start takes a free port; `address` is
     the latest."""
@@ -94,9 +85,10 @@ class Broker(Door):
 
     def command(self) -> list[str]:
         command = [*self.wrap, self.binary, "serve", "--data-dir", str(self.data)]
+        # Only one broker of a machine can have the default port of an optional listener.
         for name in ("kafka", "registry"):
             if not any(setting.startswith(f"{name}.listen=") for setting in self.settings):
-                command += without_listener(self.binary, name)
+                command += ["--set", f"{name}.listen="]
         for setting in self.settings:
             command += ["--set", setting]
         return command
