@@ -14,7 +14,7 @@ def test_the_guide_leads_from_an_export_to_its_sum(lake):
     page = GUIDE.read_text(encoding="utf-8")
     # The first block of each language belongs to this example.
     blocks = dict(reversed(re.findall(r"```(\w+)\n(.*?)```", page, re.DOTALL)))
-    export = blocks["csv"].replace("\n", "\r\n").encode("cp1252")
+    export = blocks["csv"].replace("\n", "\r\n").encode()
     script = blocks["sh"].replace(" < orders.csv", "").replace(" orders", f" {lake.topic}")
     create, preview, produce, load, query = (shlex.split(line)[1:] for line in script.splitlines())
     lake.broker.must(*create)

@@ -11,7 +11,6 @@
 //! * [`partitioner`]: the partition of a key.
 //! * [`redrive`]: how dead letters return to their topics.
 //! * [`scram`]: how a user proves its password; [`secret`]: text that is never printed.
-//! * [`text`]: the encodings in which files of settings are read.
 
 /// The gRPC messages and services of `caudal.v1`.
 #[allow(
@@ -57,7 +56,6 @@ pub mod rpc;
 pub mod scram;
 pub mod secret;
 pub mod sparse;
-pub mod text;
 pub mod timer;
 
 /// The encoded `FileDescriptorSet` of `caudal.v1`.

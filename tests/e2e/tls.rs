@@ -144,8 +144,10 @@ fn the_key_is_found_in_five_places_in_their_order() {
     cli.env("CAUDAL_CLUSTER_KEY", "").fails(&check, 1);
     let cli = cli.with_key(&keys[3].path);
     takes(cli.ok(&check), &keys[3]);
-    let in_utf16: Vec<u8> =
-        keys[4].key.signer().secret_line().encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let in_utf16: Vec<u8> = format!("\u{feff}{}", keys[4].key.signer().secret_line())
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     fs::write(&keys[4].path, in_utf16).unwrap();
     let check = (check, ["--set".to_owned(), keys[4].setting()]);
     takes(cli.ok(&check), &keys[4]);

@@ -25,16 +25,22 @@ const LAYERS: [&str; 15] = [
 
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
-    let is_protocol =
-        matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-net" | "caudal-schema");
+    let is_protocol = matches!(
+        other,
+        "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-net" | "caudal-schema" | "caudal-text"
+    );
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "libs/net" | "libs/schema" | "tests/features" | "examples/kafka/rust" => {
-            false
-        }
+        "proto"
+        | "proto/kafka"
+        | "libs/net"
+        | "libs/schema"
+        | "libs/text"
+        | "tests/features"
+        | "examples/kafka/rust" => false,
         "broker/node/protobuf-build" | "cli/input" | "cli/nss" | "cli/stamp" => false,
-        "client" => matches!(other, "caudal-proto" | "caudal-net" | "caudal-schema"),
+        "client" => matches!(other, "caudal-proto" | "caudal-net" | "caudal-schema" | "caudal-text"),
         "examples/orders" => other == "caudal-client",
         "libs/display" => other == "caudal-proto",
         "libs/store" => matches!(other, "caudal-proto" | "caudal-net"),
@@ -53,6 +59,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-schema"
                 | "caudal-stamp"
                 | "caudal-store"
+                | "caudal-text"
                 | "caudal-transfer"
         ),
         "libs/transfer" => {
@@ -75,6 +82,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                     | "caudal-schema"
                     | "caudal-stamp"
                     | "caudal-store"
+                    | "caudal-text"
             ) || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),

@@ -54,7 +54,7 @@ const CLOCK_CALLS: &[&str] = &[
 ];
 
 /// The code that applications link.
-const LIBRARIES: &[&str] = &["client/src/", "libs/net/src/", "proto/src/"];
+const LIBRARIES: &[&str] = &["client/src/", "libs/net/src/", "libs/text/src/", "proto/src/"];
 
 /// What changes a whole process. `black_box` keeps an unused allocation, which moves glibc's thresholds when it is freed.
 const PROCESS_WIDE: &[&str] = &[

@@ -29,12 +29,8 @@ pub enum ConfigError {
         /// The file.
         path: PathBuf,
     },
-    /// Neither UTF-8 nor UTF-16.
-    #[error(
-        "{} is not valid UTF-8 at line {line}: save it as UTF-8, or convert it with iconv -f WINDOWS-1252 -t \
-         UTF-8",
-        path.display()
-    )]
+    /// Neither UTF-8, nor UTF-16 with a byte order mark.
+    #[error("{} is not valid UTF-8 at line {line}: save it as UTF-8", path.display())]
     Encoding {
         /// The file.
         path: PathBuf,

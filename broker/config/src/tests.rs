@@ -478,7 +478,10 @@ fn a_file_is_read_as_it_was_saved_or_its_encoding_is_named() {
     assert_eq!((config.shards, config.log_level), (5, LogLevel::Warn));
     std::fs::write(&path, b"shards = 5\n[node]\nrack = \"r\xedo\"\n").unwrap();
     let error = Config::load(Some(&path), &[]).unwrap_err().to_string();
-    assert!(error.contains("b.toml") && error.contains("line 3") && error.contains("iconv"), "{error}");
+    assert!(
+        error.contains("b.toml") && error.contains("line 3") && error.contains("save it as UTF-8"),
+        "{error}"
+    );
 }
 
 #[test]

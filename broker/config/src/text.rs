@@ -1,15 +1,15 @@
-//! Reads a configuration file as text, in whatever encoding the editor saved it.
+//! Reads a configuration file as text.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use caudal_proto::text::{decode, locate};
+use caudal_text::{decode, locate};
 
 use super::ConfigError;
 use crate::limits::CONFIG_FILE_BYTES_MAX;
 
-/// Reads a file as UTF-8 or UTF-16, with a byte order mark or without one.
+/// Reads a file as UTF-8, or as UTF-16 if it has a byte order mark.
 ///
 /// # Errors
 /// It cannot be read, is too large for a configuration, or is in another encoding.

@@ -94,7 +94,7 @@ async fn body(mut response: Response<hyper::body::Incoming>) -> Result<String, S
             return Err(format!("the response is larger than {OIDC_KEYS_BYTES_MAX} bytes"));
         }
     }
-    caudal_proto::text::decode(&bytes).map_err(|_| "the response is not text".to_owned())
+    String::from_utf8(bytes).map_err(|_| "the response is not text".to_owned())
 }
 
 fn http_error(error: hyper::Error) -> String {

@@ -35,14 +35,15 @@ pub enum Problem {
     #[error("the text is not valid {0}: correct it, or pass --encoding, such as --encoding windows-1252")]
     Encoding(&'static str),
     #[error(
-        "the text is not valid {0}: it ends in the middle of a character; check that it is complete, or pass --encoding"
+        "the text is not valid {0}: it ends in the middle of a character; check that it is complete, or pass --encoding, \
+             such as --encoding windows-1252"
     )]
     TruncatedCharacter(&'static str),
     #[error(
-        "the text is not UTF-8, and does not look like Windows-1252: pass --encoding, such as windows-1250, windows-1251, \
-             macintosh or shift_jis"
+        "the text has a NUL character: if it is UTF-16 without a byte order mark, pass --encoding utf-16le or --encoding \
+             utf-16be; otherwise remove the character"
     )]
-    UnknownEncoding,
+    Nul,
     #[error("both {0:?} and {1:?} could be the delimiter: pass --delimiter")]
     Delimiter(char, char),
     #[error("a quote is not closed: close it, or pass --quotes none if quotes are ordinary characters")]

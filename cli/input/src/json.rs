@@ -6,7 +6,6 @@ use std::fs::File;
 use std::io::{Cursor, Read};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use encoding_rs::UTF_8;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
@@ -26,13 +25,13 @@ pub(crate) fn open(
     if !input.metadata()?.is_file() {
         let mut beginning = Vec::new();
         input.by_ref().take(4).read_to_end(&mut beginning)?;
-        let encoding = encoding::of_beginning(&beginning, options.encoding)?.unwrap_or(UTF_8);
+        let encoding = encoding::choose(&beginning, options.encoding)?;
         summary.encoding = encoding.name();
         let text = Text::new(Cursor::new(beginning).chain(input), encoding);
         return Ok((summary, Box::new(Documents::new(text, options))));
     }
     let source = Source::new(input)?;
-    let encoding = encoding::detect(&source, options.encoding, &mut summary.warnings)?;
+    let encoding = encoding::choose(&source.beginning()?, options.encoding)?;
     summary.encoding = encoding.name();
     let mut documents = Documents::new(Text::new(source.clone(), encoding), options);
     let (mut group, mut count, mut has_list) = (Vec::new(), 0, false);

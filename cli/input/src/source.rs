@@ -38,6 +38,13 @@ impl Source {
     pub(crate) fn range(file: Arc<File>, bytes: Range<u64>) -> Source {
         Source { file, position: bytes.start, end: bytes.end }
     }
+
+    /// Enough of the first bytes for a byte order mark or the signature of a format.
+    pub(crate) fn beginning(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.clone().take(8).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
 }
 
 impl Read for Source {

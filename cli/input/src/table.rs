@@ -36,7 +36,7 @@ pub(crate) fn open(
 ) -> Result<(Summary, Box<dyn Reader>), Error> {
     let (mut options, mut warnings) = (options.clone(), Vec::new());
     let source = Source::new(input)?;
-    let encoding = encoding::detect(&source, options.encoding, &mut warnings)?;
+    let encoding = encoding::choose(&source.beginning()?, options.encoding)?;
     let text = || Text::new(source.clone(), encoding);
     let layout = Arc::new(layout::detect(&text, &mut options, &mut warnings)?);
     let (columns, key) = selection::select(&unique_names(&layout.header), &options)?;

@@ -44,7 +44,7 @@ pub(super) struct ExportArgs {
     /// Omit the first N records, to continue after a failure
     #[arg(long, value_name = "N", requires = "input", conflicts_with_all = ["format", "tombstone"])]
     skip_records: Option<u64>,
-    /// Character encoding, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
+    /// Character encoding of an input without a byte order mark, such as windows-1252 [default: UTF-8]
     #[arg(long, value_name = "NAME", requires = "input", conflicts_with_all = ["format", "tombstone"])]
     encoding: Option<Charset>,
     #[command(flatten)]

@@ -113,7 +113,7 @@ fn read(path: &Path) -> io::Result<String> {
     match input.take(limit_in_utf_16 as u64 + 1).read_to_end(&mut bytes)? {
         0 => Err(io::Error::other("it is empty")),
         size if size > limit_in_utf_16 => Err(io::Error::other(SchemaError::TooLarge)),
-        _ => caudal_proto::text::decode(&bytes)
+        _ => caudal_text::decode(&bytes)
             .map_err(|line| io::Error::other(format!("line {line} is not UTF-8: save the file as UTF-8"))),
     }
 }

@@ -108,10 +108,8 @@ impl TopicFile {
             )));
         }
 
-        let text = caudal_proto::text::decode(&bytes).map_err(|line| {
-            Failure::refused(format!(
-                "{source}:{line}: the text is neither UTF-8 nor UTF-16: save the file as UTF-8"
-            ))
+        let text = caudal_text::decode(&bytes).map_err(|line| {
+            Failure::refused(format!("{source}:{line}: the text is not valid UTF-8: save the file as UTF-8"))
         })?;
         match parse::topics(&text) {
             Ok(topics) => Ok(TopicFile { source, topics }),

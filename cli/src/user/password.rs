@@ -56,8 +56,8 @@ fn ask_twice() -> Result<Secret, Failure> {
 fn read(input: impl Read) -> Result<Secret, Failure> {
     let mut bytes = Vec::new();
     input.take(INPUT_BYTES_MAX).read_to_end(&mut bytes).map_err(unreadable)?;
-    let text = caudal_proto::text::decode(&bytes)
-        .map_err(|_| Failure::refused("the password is neither UTF-8 nor UTF-16"))?;
+    let text = caudal_text::decode(&bytes)
+        .map_err(|_| Failure::refused("the password is not valid UTF-8: save it as UTF-8"))?;
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(Failure::refused("the password is empty")),
         text if text.contains(char::is_control) => {

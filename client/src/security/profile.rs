@@ -6,7 +6,6 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use caudal_proto::secret::Secret;
-use caudal_proto::text;
 use serde::Deserialize;
 use toml::{Spanned, Value};
 
@@ -236,7 +235,7 @@ impl Profile {
 
 fn find(name: &str, text: &str, path: &Path) -> Result<Settings, Error> {
     let wrong = |at: usize, why: &str| {
-        let (line, why) = text::locate(text, at, why);
+        let (line, why) = caudal_text::locate(text, at, why);
         invalid(format!("{}, line {line}: {why}", path.display()))
     };
     let mut file: File = toml::from_str(text).map_err(|error| {
@@ -270,7 +269,7 @@ fn find(name: &str, text: &str, path: &Path) -> Result<Settings, Error> {
     Ok(settings)
 }
 
-/// Reads a file in UTF-8 or UTF-16.
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark.
 pub(super) fn read_text(path: &Path) -> Result<String, Error> {
     let (name, mut bytes) = (path.display(), Vec::new());
     let read = std::fs::File::open(path)
@@ -281,9 +280,8 @@ pub(super) fn read_text(path: &Path) -> Result<String, Error> {
             "{name} has more than {SETTINGS_FILE_BYTES_MAX} bytes: is it the right file?"
         )));
     }
-    text::decode(&bytes).map_err(|line| {
-        invalid(format!("{name}, line {line}: neither UTF-8 nor UTF-16: save the file as UTF-8"))
-    })
+    caudal_text::decode(&bytes)
+        .map_err(|line| invalid(format!("{name}, line {line}: not valid UTF-8: save the file as UTF-8")))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use caudal_lake_decode::Column;
 use caudal_lake_table::PartitionBy;
-use caudal_proto::text::{decode, locate};
+use caudal_text::{decode, locate};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
@@ -88,7 +88,7 @@ impl Section {
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("the file is larger than {FILE_BYTES_MAX} bytes"));
         }
-        let text = decode(bytes).map_err(|line| format!("line {line} is neither UTF-8 nor UTF-16"))?;
+        let text = decode(bytes).map_err(|line| format!("line {line} is not valid UTF-8: save the file as UTF-8"))?;
         let file: Section = toml::from_str(&text).map_err(|error| {
             let (line, message) = locate(&text, error.span().map_or(0, |span| span.start), error.message());
             format!("line {line}: {message}")

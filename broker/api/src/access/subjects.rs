@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use caudal_broker_state::{Access, SubjectKind};
+use encoding_rs::UTF_16BE;
 use parking_lot::Mutex;
 use x509_cert::der::asn1::{Any, ObjectIdentifier};
 use x509_cert::der::oid::db::DB;
@@ -163,8 +164,7 @@ fn decoded(der: Vec<u8>) -> Value {
         }
         (Tag::TeletexString, latin1) => Some(latin1.iter().copied().map(char::from).collect()),
         (Tag::BmpString, bytes) => {
-            let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-            char::decode_utf16(pairs.iter().copied().map(u16::from_be_bytes)).map(Result::ok).collect()
+            UTF_16BE.decode_without_bom_handling_and_without_replacement(bytes).map(String::from)
         }
         _ => None,
     });

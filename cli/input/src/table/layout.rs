@@ -135,8 +135,6 @@ fn check_format(beginning: &str) -> Result<(), Error> {
         ("HTML or XML", "export the data as CSV")
     } else if begins(&["```"]) {
         ("a Markdown code block", "remove the lines with ```")
-    } else if first.contains('\0') {
-        ("not text", "export the data as CSV, or pass --encoding")
     } else {
         return Ok(());
     };

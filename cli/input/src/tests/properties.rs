@@ -14,7 +14,7 @@ fn encode(text: &str, encoding: usize) -> Vec<u8> {
         0 => text.into(),
         1 => marked.into(),
         2 => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        3 => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        3 => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         _ => encoding_rs::WINDOWS_1252.encode(text).0.into(),
     }
 }
@@ -68,7 +68,8 @@ proptest! {
             let (total, note) = (amount(cents, ("", '.')), Value::from(note));
             expected.push((number, format!(r#"{{"Zip":"{zip:05}","Total":{total},"Note":{note}}}"#)));
         }
-        let records = csv(encode(&text, encoding), "").unwrap().records;
+        let flags = if encoding == 4 { "--encoding windows-1252" } else { "" };
+        let records = csv(encode(&text, encoding), flags).unwrap().records;
         let found: Vec<_> = records.into_iter().map(|record| (record.line, String::from_utf8(record.value).unwrap())).collect();
         prop_assert_eq!(found, expected);
     }

@@ -200,15 +200,17 @@ fn an_ambiguity_names_its_line_and_the_flag_that_settles_it() {
 }
 
 #[test]
-fn the_last_row_can_determine_a_type_or_the_encoding() {
+fn the_last_row_can_determine_a_type_or_be_in_another_encoding() {
     let rows = format!("90210,{}\n", "x".repeat(100)).repeat(2_000);
-    let output = csv([b"code,name\n", rows.as_bytes(), b"02134,Jos\xe9"].concat(), "").unwrap();
+    let input = [b"code,name\n", rows.as_bytes(), b"02134,Jos\xe9"].concat();
+    let output = csv(&input, "--encoding windows-1252").unwrap();
     let values = output.values();
     assert!(values[0]["code"] == "90210" && values[2_000]["name"] == "José");
-    assert!(output.warnings.contains("Windows-1252") && output.warnings.contains("\"02134\" on line 2002"));
+    assert!(output.warnings.contains("\"02134\" on line 2002"));
 
-    let error = csv(["code,né\n".as_bytes(), rows.as_bytes(), b"02134,Jos\xe9"].concat(), "").unwrap_err();
+    let error = csv(&input, "").unwrap_err();
     assert!(error.starts_with("input line 2002: the text is not valid UTF-8"), "{error}");
+    assert!(error.ends_with("--encoding windows-1252"), "{error}");
 }
 
 #[test]
@@ -219,12 +221,31 @@ fn a_character_can_span_two_reads() {
 }
 
 #[test]
-fn other_code_pages_are_not_taken_for_windows_1252() {
-    for (label, word) in [("windows-1251", "Москва"), ("macintosh", "Müller"), ("windows-1250", "Wrocław")]
+fn utf_16_without_a_byte_order_mark_needs_the_flag() {
+    let units = [("utf-16le", u16::to_le_bytes as fn(u16) -> [u8; 2]), ("utf-16be", u16::to_be_bytes)];
+    for (label, unit) in units {
+        let encode = |text: &str| text.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+        let (table, document) = (encode("a,b\nx,y\n"), encode(r#"{"a":"x","b":"y"}"#));
+        for flags in ["", "--delimiter , --names a,b", "--header-line 1", "--encoding windows-1252"] {
+            let error = csv(&table, flags).unwrap_err();
+            assert!(error.starts_with("input line 1:") && error.contains(label), "{flags}: {error}");
+        }
+        assert!(json(&document, "").unwrap_err().contains(label));
+
+        let flag = format!("--encoding {label}");
+        assert_eq!(csv(&table, &flag).unwrap().text(), "{'a':'x','b':'y'}");
+        assert_eq!(json(&document, &flag).unwrap().text(), "{'a':'x','b':'y'}");
+    }
+}
+
+#[test]
+fn a_code_page_needs_the_flag() {
+    for (label, word) in [("windows-1251", "Москва"), ("macintosh", "Müller"), ("windows-1252", "Müller")]
     {
         let input =
             [b"a\n", &*encoding_rs::Encoding::for_label(label.as_bytes()).unwrap().encode(word).0].concat();
-        assert!(csv(&input, "").unwrap_err().contains("--encoding"));
+        let error = csv(&input, "").unwrap_err();
+        assert!(error.starts_with("input line 2:") && error.ends_with("--encoding windows-1252"), "{error}");
         assert_eq!(csv(&input, &format!("--encoding {label}")).unwrap().values()[0]["a"], word);
     }
 }

@@ -41,8 +41,7 @@ impl Properties {
         let bytes = read_file(path)
             .map_err(|error| PropertiesError::Read { path: path.into(), cause: error.to_string() })?;
         let syntax = |cause| move |line| PropertiesError::Syntax { path: path.into(), line, cause };
-        let text = caudal_proto::text::decode(&bytes)
-            .map_err(syntax("neither UTF-8 nor UTF-16: save the file as UTF-8"))?;
+        let text = caudal_text::decode(&bytes).map_err(syntax("not valid UTF-8: save the file as UTF-8"))?;
         let entries =
             parse(&text).map_err(syntax(r"\u needs four hexadecimal digits: write a backslash as \\"))?;
         Ok(Properties { path: path.into(), entries })

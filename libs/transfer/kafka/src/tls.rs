@@ -65,7 +65,7 @@ fn pem(
     }
     let bytes = read_file(Path::new(value))
         .map_err(|error| properties.invalid(key, format!("cannot read {value}: {error}")))?;
-    match caudal_proto::text::decode(&bytes) {
+    match caudal_text::decode(&bytes) {
         Ok(text) if text.contains("-----BEGIN") => Ok(Some((key, text))),
         _ => Err(properties.invalid(key, conversion(value, keys == TRUSTED))),
     }

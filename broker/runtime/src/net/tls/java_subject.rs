@@ -1,5 +1,6 @@
 //! Spells a certificate's subject as Java's `X500Principal.getName()` does, which is the text that Kafka's mapping rules see.
 
+use encoding_rs::UTF_16BE;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::asn1::Any;
 use x509_cert::der::{Encode, Tag, Tagged};
@@ -43,11 +44,7 @@ fn spell_attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
             bytes.iter().copied().map(char::from).collect()
         }
         // Java 17 reads these bytes as UTF-8, so that other characters can spell an ASCII name. Java 25 decodes them.
-        Tag::BmpString => {
-            let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-            let units: Vec<u16> = pairs.iter().copied().map(u16::from_be_bytes).collect();
-            String::from_utf16(&units).ok()?
-        }
+        Tag::BmpString => UTF_16BE.decode_without_bom_handling_and_without_replacement(bytes)?.into_owned(),
         _ => return Some(format!("{keyword}={}", hexadecimal(&attribute.value)?)),
     };
     if text.contains(char::is_control) {

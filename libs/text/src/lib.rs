@@ -1,4 +1,6 @@
-//! The text of a file of settings, in whatever encoding the editor saved it.
+//! Decodes files of settings, and locates errors in them.
+
+use encoding_rs::{DecoderResult, UTF_8};
 
 /// Characters that look like one of TOML's, and a name for that one: word processors and web pages insert them.
 const LOOK_ALIKES: &[(&str, &str)] = &[
@@ -7,32 +9,21 @@ const LOOK_ALIKES: &[(&str, &str)] = &[
     ("\u{a0}\u{2002}\u{2003}\u{2009}\u{200b}\u{202f}\u{3000}\u{feff}", "a space"),
 ];
 
-/// Decodes UTF-8 or UTF-16, with a byte order mark or without one.
+/// Decodes UTF-8, or UTF-16 if a byte order mark says so.
 ///
 /// # Errors
-/// The first line that is not valid.
+/// The first line that is not valid, or that has a NUL character: UTF-16 without a mark would otherwise pass as UTF-8.
 pub fn decode(bytes: &[u8]) -> Result<String, usize> {
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Without a byte order mark: a configuration begins with an ASCII character, and has no zero bytes.
-        [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => {
-            let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-            let lines = |end| bytes[..end].iter().filter(|byte| **byte == b'\n').count() + 1;
-            str::from_utf8(bytes).map(str::to_owned).map_err(|error| lines(error.valid_up_to()))
-        }
-    }
-}
+    let mut decoder = UTF_8.new_decoder();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.unwrap_or_default());
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, usize> {
-    let (pairs, odd) = bytes.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    for character in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        text.push(character.map_err(|_| lines(&text))?);
+    match text.split_once('\0') {
+        Some((before, _)) => Err(lines(before)),
+        None if result == DecoderResult::InputEmpty => Ok(text),
+        None => Err(lines(&text)),
     }
-    if odd.is_empty() { Ok(text) } else { Err(lines(&text)) }
 }
 
 fn lines(before: &str) -> usize {
@@ -65,13 +56,11 @@ mod tests {
     }
 
     #[test]
-    fn every_form_in_which_editors_save_a_text_is_that_text() {
+    fn a_text_is_utf_8_or_what_its_byte_order_mark_says() {
         let marked = format!("\u{feff}{TEXT}");
         for bytes in [
             TEXT.as_bytes().to_vec(),
             marked.as_bytes().to_vec(),
-            in_utf16(TEXT, u16::to_le_bytes),
-            in_utf16(TEXT, u16::to_be_bytes),
             in_utf16(&marked, u16::to_le_bytes),
             in_utf16(&marked, u16::to_be_bytes),
         ] {
@@ -89,27 +78,8 @@ mod tests {
         cut.pop();
         assert_eq!(decode(&cut), Err(3));
         assert_eq!(decode(b"\xff\xfea\0\n\0\0\xd8a\0"), Err(2), "half of a character");
-    }
-
-    proptest::proptest! {
-        #[test]
-        fn any_text_is_read_as_it_is_saved(text in "[a-z#\\[]\\PC{0,40}\n.{0,40}") {
-            let marked = format!("\u{feff}{text}");
-            for bytes in [
-                text.as_bytes().to_vec(),
-                marked.as_bytes().to_vec(),
-                in_utf16(&text, u16::to_le_bytes),
-                in_utf16(&marked, u16::to_be_bytes),
-            ] {
-                proptest::prop_assert_eq!(decode(&bytes), Ok(text.clone()));
-            }
-        }
-
-        #[test]
-        fn any_bytes_are_a_text_or_none(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..60)) {
-            if let Err(line) = decode(&bytes) {
-                proptest::prop_assert!(line >= 1 && line <= bytes.len() + 1);
-            }
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert_eq!(decode(&in_utf16("a = 1\nb = 2\n", unit)), Err(1), "UTF-16 without a mark");
         }
     }
 }
