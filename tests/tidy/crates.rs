@@ -27,7 +27,13 @@ const LAYERS: [&str; 15] = [
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let is_protocol = matches!(
         other,
-        "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-net" | "caudal-schema" | "caudal-text"
+        "caudal-proto"
+            | "caudal-kafka"
+            | "caudal-display"
+            | "caudal-http"
+            | "caudal-net"
+            | "caudal-schema"
+            | "caudal-text"
     );
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
@@ -43,7 +49,8 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "client" => matches!(other, "caudal-proto" | "caudal-net" | "caudal-schema" | "caudal-text"),
         "examples/orders" => other == "caudal-client",
         "libs/display" => other == "caudal-proto",
-        "libs/store" => matches!(other, "caudal-proto" | "caudal-net"),
+        "libs/http" => other == "caudal-net",
+        "libs/store" => matches!(other, "caudal-proto" | "caudal-http" | "caudal-net"),
         "cli/format" => matches!(other, "caudal-display" | "caudal-input"),
         "cli" => matches!(
             other,

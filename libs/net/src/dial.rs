@@ -3,7 +3,6 @@
 //! Attempts are staggered as in RFC 8305, so a healthy first address gets the only connection. An address that has not
 //! responded is tried last from then on, so a caller's retry begins at the next one.
 
-mod http;
 mod order;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
@@ -20,7 +19,6 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 
-pub use http::{Accepted, HttpConnector, has_better_address, host_and_port};
 pub use order::responded;
 pub use watched::Watched;
 
@@ -50,6 +48,14 @@ impl Unconfirmed {
 /// The lookup failed.
 pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(lookup_host((host.to_owned(), port)).await?.collect())
+}
+
+/// Whether a request that has timed out is worth repeating: an address of its host is silent, and another one may not be.
+///
+/// Without TLS there is no handshake, so only a request shows that an address is silent.
+pub async fn has_better_address(host: &str, port: u16) -> bool {
+    let addresses = within(HANDSHAKE_PATIENCE, look_up(host, port)).await.unwrap_or_default();
+    addresses.iter().any(order::is_silent) && !addresses.iter().all(order::is_silent)
 }
 
 /// Connects to the first address that accepts, and sets `TCP_NODELAY`. `limit` applies to each address.

@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
+use caudal_http::root_cause;
 use http::StatusCode;
 use object_store::client::{HttpError, HttpErrorKind};
 
@@ -191,13 +192,5 @@ pub fn of_listing(error: object_store::Error) -> io::Error {
     match root_cause(&error).downcast_ref() {
         Some(Failure::NoObject { host }) => Failure::NoBucket { host: host.clone() }.into(),
         _ => of_object(error),
-    }
-}
-
-fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
-    // The `source` of an I/O error skips the error that it wraps.
-    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(wrapped) => root_cause(wrapped),
-        None => error.source().map_or(error, root_cause),
     }
 }

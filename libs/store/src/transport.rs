@@ -1,26 +1,19 @@
 //! The HTTP client of `object_store`, with timeouts, TLS and a proxy. Its default client would add some thirty crates.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_net::dial::{self, Accepted};
+use caudal_http::{Client, read_body};
 use http::header::IF_NONE_MATCH;
-use http::{Method, Request, StatusCode, Uri};
-use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};
+use http::{Method, StatusCode};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Incoming;
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpInfo;
-use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::proxy::matcher::Matcher;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody,
     HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 
@@ -28,20 +21,14 @@ use crate::checksum::Checksum;
 use crate::failure::Failure;
 use crate::limits::ERROR_BYTES_MAX;
 use crate::providers::is_true;
-use crate::proxy::{self, Sent};
 use crate::upload::{Upload, unless_stalled};
 use crate::url::Provider;
-use crate::{OpenError, Settings, tls};
-
-type Connector = dial::HttpConnector<HttpsConnector<Accepted<TokioIo<TcpStream>>>>;
+use crate::{OpenError, Settings, proxy, tls};
 
 /// Sends requests. Every response other than a success becomes a [`Failure`].
 #[derive(Clone)]
 pub(crate) struct Transport {
-    tls: Arc<rustls::ClientConfig>,
-    direct: Client<Connector, Upload>,
-    proxy: Arc<Matcher>,
-    proxied: OnceLock<Client<HttpsConnector<Tunnel<Connector>>, Upload>>,
+    client: Arc<Client<Upload>>,
     timeout: Duration,
     provider: Provider,
     allows_http: bool,
@@ -59,12 +46,10 @@ enum Peer {
 impl Transport {
     /// A transport for the services that issue credentials.
     pub(crate) fn new(settings: &Settings, provider: Provider) -> Result<Transport, OpenError> {
-        let tls = Arc::new(tls::configure(settings, provider)?);
+        let client =
+            Client::with_proxies(tls::configure(settings, provider)?, proxy::matcher(settings, provider));
         Ok(Transport {
-            direct: Client::builder(TokioExecutor::new()).build(connector(&tls)),
-            tls,
-            proxy: Arc::new(proxy::matcher(settings, provider)),
-            proxied: OnceLock::new(),
+            client: Arc::new(client),
             timeout: settings.timeout,
             provider,
             allows_http: false,
@@ -76,28 +61,6 @@ impl Transport {
     /// The same transport for the bucket itself.
     pub(crate) fn for_bucket(&self, checksum: Checksum) -> Transport {
         Transport { peer: Peer::Bucket(checksum), ..self.clone() }
-    }
-
-    async fn send(&self, request: Request<Upload>) -> Sent {
-        let Some(proxy) = self.proxy.intercept(request.uri()) else {
-            return Ok(self.direct.request(request).await?);
-        };
-        if request.uri().scheme_str() == Some("http") && proxy.uri().scheme_str() == Some("http") {
-            return proxy::forward(&proxy, request).await;
-        }
-        let client = self.proxied.get_or_init(|| {
-            let mut tunnel = Tunnel::new(proxy.uri().clone(), connector(&self.tls));
-            if let Some(credentials) = proxy.basic_auth() {
-                tunnel = tunnel.with_auth(credentials.clone());
-            }
-            Client::builder(TokioExecutor::new()).build(HttpsConnector::from((tunnel, Arc::clone(&self.tls))))
-        });
-        Ok(client.request(request).await?)
-    }
-
-    /// The URL of the proxy, if one is used for this request.
-    fn first_hop(&self, uri: &Uri) -> Uri {
-        self.proxy.intercept(uri).map_or_else(|| uri.clone(), |proxy| proxy.uri().clone())
     }
 
     fn unreachable(&self, failure: Failure) -> Failure {
@@ -115,11 +78,6 @@ impl Transport {
         });
         HttpResponseBody::new(StreamBody::new(frames))
     }
-}
-
-fn connector(tls: &Arc<rustls::ClientConfig>) -> Connector {
-    let tls = Arc::clone(tls);
-    Connector::new(move |tcp| HttpsConnector::from((Accepted(Some(TokioIo::new(tcp))), Arc::clone(&tls))))
 }
 
 impl HttpConnector for Transport {
@@ -155,27 +113,25 @@ impl HttpService for Transport {
             added.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         }
         let request = request.map(|_| ());
-        let attempt =
-            || unless_stalled(body.clone(), self.timeout, |body| self.send(request.clone().map(|()| body)));
+        let attempt = || {
+            unless_stalled(body.clone(), self.timeout, |body| {
+                self.client.send(request.clone().map(|()| body))
+            })
+        };
         let mut response = attempt().await;
         // `object_store` does not retry after a whole timeout.
-        if response.is_none() && dial::has_better_address(&self.first_hop(request.uri())).await {
+        if response.is_none() && self.client.has_better_address(request.uri()).await {
             response = attempt().await;
         }
         let response = response.ok_or_else(|| self.unreachable(Failure::timeout(&host)))?;
         let response = response.map_err(|error| self.unreachable(Failure::of_connection(&host, &*error)))?;
-        if let Some(connection) = response.extensions().get::<HttpInfo>() {
-            dial::responded(connection.remote_addr());
-        }
         let status = response.status();
         // `object_store` must see this status to continue without a token.
         if status.is_success() || (may_fall_back && status == StatusCode::FORBIDDEN) {
             return Ok(response.map(|body| self.watched(body, host)));
         }
-        let body =
-            timeout(self.timeout, BodyExt::collect(Limited::new(response.into_body(), ERROR_BYTES_MAX)))
-                .await;
-        let body = body.ok().and_then(Result::ok).unwrap_or_default().to_bytes();
+        let body = timeout(self.timeout, read_body(response.into_body(), ERROR_BYTES_MAX)).await;
+        let body = body.ok().and_then(Result::ok).unwrap_or_default();
         Err(HttpError::from(match self.peer {
             Peer::Credentials => Failure::of_credentials(host, status, &body),
             Peer::Bucket(_) if is_conditional => {

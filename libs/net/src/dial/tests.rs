@@ -144,12 +144,3 @@ fn families_alternate_and_duplicates_are_removed() {
     let found = parse("[::1]:1 [::1]:2 [::1]:3 127.0.0.1:1 127.0.0.1:1");
     assert_eq!(order::arrange(&found), parse("[::1]:1 127.0.0.1:1 [::1]:2 [::1]:3"));
 }
-
-#[test]
-fn a_url_without_a_port_has_that_of_its_scheme() {
-    for (url, host, port) in
-        [("https://a/b", "a", 443), ("http://a", "a", 80), ("https://[::1]:9/", "::1", 9)]
-    {
-        assert_eq!(host_and_port(&url.parse().unwrap()), (host, port));
-    }
-}

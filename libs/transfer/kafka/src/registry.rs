@@ -1,21 +1,14 @@
 //! Sends requests to the source's schema registry.
 
-use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use caudal_net::dial::{self, Accepted, HttpConnector};
-use http_body_util::{BodyExt, Empty, Limited};
+use caudal_http::{Client, read_body, root_cause};
 use hyper::header::{ACCEPT, AUTHORIZATION, HeaderValue};
 use hyper::{Request, StatusCode, Uri};
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpInfo;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::limits::{REGISTRY_RESPONSE_BYTES_MAX, REGISTRY_TIMEOUT};
@@ -45,12 +38,10 @@ pub enum RegistryError {
     Unexpected { url: String, cause: String },
 }
 
-type Connector = HttpConnector<HttpsConnector<Accepted<TokioIo<TcpStream>>>>;
-
 /// A registry with Confluent's REST API. Redirects are not followed, so credentials reach no other host.
 #[derive(Clone)]
 pub struct Registry {
-    client: Client<Connector, Empty<Bytes>>,
+    client: Arc<Client<String>>,
     uri: Uri,
     base: String,
     authorization: Option<HeaderValue>,
@@ -70,12 +61,8 @@ impl Registry {
             return Err(RegistryError::Url);
         }
         let properties = properties.map(Properties::read).transpose()?.unwrap_or_default().of_registry();
-        let tls = Arc::new(tls::config(&properties)?);
-        let connector = HttpConnector::new(move |tcp| {
-            HttpsConnector::from((Accepted(Some(TokioIo::new(tcp))), Arc::clone(&tls)))
-        });
         Ok(Registry {
-            client: Client::builder(TokioExecutor::new()).build(connector),
+            client: Arc::new(Client::new(tls::config(&properties)?)),
             uri,
             base: url.trim_end_matches('/').to_owned(),
             authorization: authorization(&properties)?,
@@ -89,12 +76,14 @@ impl Registry {
     pub async fn get(&self, path: &str) -> Result<Option<Bytes>, RegistryError> {
         let url = format!("{}{path}", self.base);
         let mut sent = timeout(REGISTRY_TIMEOUT, self.send(&url)).await;
-        if sent.is_err() && dial::has_better_address(&self.uri).await {
+        if sent.is_err() && self.client.has_better_address(&self.uri).await {
             sent = timeout(REGISTRY_TIMEOUT, self.send(&url)).await;
         }
         let (status, body) = match sent {
             Ok(Ok(response)) => response,
-            Ok(Err(error)) => return Err(RegistryError::Unavailable { url, cause: root_cause(&*error) }),
+            Ok(Err(error)) => {
+                return Err(RegistryError::Unavailable { url, cause: root_cause(&*error).to_string() });
+            }
             Err(_) => return Err(RegistryError::Unavailable { url, cause: "timed out".to_owned() }),
         };
         match status.as_u16() {
@@ -111,22 +100,15 @@ impl Registry {
         RegistryError::Unexpected { url: format!("{}{path}", self.base), cause: cause.to_owned() }
     }
 
-    async fn send(&self, url: &str) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
+    async fn send(&self, url: &str) -> Result<(StatusCode, Bytes), caudal_http::Error> {
         let accepted = "application/vnd.schemaregistry.v1+json, application/json";
-        let mut request = Request::get(url).header(ACCEPT, accepted).body(Empty::new())?;
+        let mut request = Request::get(url).header(ACCEPT, accepted).body(String::new())?;
         request.headers_mut().extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         // Without this, Confluent's registry omits GUIDs.
         request.headers_mut().insert("confluent-accept-unknown-properties", HeaderValue::from_static("true"));
-        let (head, body) = self.client.request(request).await?.into_parts();
-        if let Some(connection) = head.extensions.get::<HttpInfo>() {
-            dial::responded(connection.remote_addr());
-        }
-        Ok((head.status, Limited::new(body, REGISTRY_RESPONSE_BYTES_MAX).collect().await?.to_bytes()))
+        let (head, body) = self.client.send(request).await?.into_parts();
+        Ok((head.status, read_body(body, REGISTRY_RESPONSE_BYTES_MAX).await?))
     }
-}
-
-fn root_cause(error: &(dyn Error + 'static)) -> String {
-    error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
 fn authorization(properties: &Properties) -> Result<Option<HeaderValue>, PropertiesError> {

@@ -1,27 +1,21 @@
 //! Sends POST requests over HTTP/1.1, without redirects, proxies or a client certificate.
 
-use std::error::Error;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
-use caudal_net::dial::{self, Watched};
+use caudal_http::{Client, read_body};
 use caudal_net::tls::{RootVerifier, explain};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
 use super::Push;
 use super::envelope::Payload;
@@ -29,13 +23,15 @@ use super::limits::{CONNECT_WAIT, IDLE_CONNECTIONS_MAX, RESPONSE_BODY_WAIT, RESP
 use super::target::Target;
 
 /// Why a delivery failed. All failures are handled alike, and are only logged.
-pub(super) type Failure = Box<dyn Error + Send + Sync>;
+pub(super) type Failure = caudal_http::Error;
+
+type Connection = caudal_http::Connection<Full<Bytes>>;
 
 /// Opens connections to allowed addresses.
 pub(super) struct Connector {
     push: Push,
     context: RequestContext,
-    tls: TlsConnector,
+    client: Client<Full<Bytes>>,
     idle: Arc<Semaphore>,
 }
 
@@ -45,29 +41,16 @@ pub(super) struct Endpoint {
     idle: Mutex<Vec<(Connection, OwnedSemaphorePermit)>>,
 }
 
-struct Connection {
-    sender: SendRequest<Full<Bytes>>,
-    /// Dropping it closes the socket.
-    _driver: JoinSet<hyper::Result<()>>,
-}
-
 impl Connector {
     pub(super) fn new(push: Push, context: RequestContext) -> Connector {
-        let tls = TlsConnector::from(Arc::new(RootVerifier::system().client_builder().with_no_client_auth()));
-        Connector { push, context, tls, idle: Arc::new(Semaphore::new(IDLE_CONNECTIONS_MAX)) }
+        let client = Client::new(RootVerifier::system().client_builder().with_no_client_auth());
+        Connector { push, context, client, idle: Arc::new(Semaphore::new(IDLE_CONNECTIONS_MAX)) }
     }
 
     async fn connect(&self, target: &Target) -> Result<Connection, Failure> {
         let addresses = self.allowed_addresses(target).await?;
-        let cannot_connect = |error: std::io::Error| format!("cannot connect to {addresses:?}: {error}");
-        if !target.is_tls {
-            let (tcp, chosen) = dial::connect(&addresses, CONNECT_WAIT).await.map_err(cannot_connect)?;
-            return Connection::over(Watched::new(tcp, chosen)).await;
-        }
-        let handshake = |tcp: TcpStream| self.tls.connect(target.host.clone(), tcp);
-        let tls = dial::connect_with(&addresses, CONNECT_WAIT, handshake).await.map_err(cannot_connect)?;
-        let (tls, chosen) = tls.map_err(|error| format!("the TLS handshake failed: {}", explain(&error)))?;
-        Connection::over(Watched::new(tls, chosen)).await
+        let connected = self.client.connect(&target.uri, &addresses, CONNECT_WAIT).await;
+        connected.map_err(|error| format!("cannot connect to {addresses:?}: {}", explain(&error)).into())
     }
 
     /// The name is resolved once, so the addresses that are checked are the ones that are used.
@@ -132,7 +115,8 @@ impl Endpoint {
         let exchanged = exchanged.unwrap_or_else(|_| Err("no response within the ack deadline".into()));
         let (connection, response) = exchanged.map_err(|why| format!("{}: {why}", target.authority))?;
         let status = response.status();
-        if timeout(RESPONSE_BODY_WAIT, discard(response.into_body())).await == Ok(true)
+        let body = timeout(RESPONSE_BODY_WAIT, read_body(response.into_body(), RESPONSE_BYTES_MAX)).await;
+        if matches!(body, Ok(Ok(_)))
             && let Ok(permit) = Arc::clone(&connector.idle).try_acquire_owned()
         {
             self.idle.lock().push((connection, permit));
@@ -152,39 +136,26 @@ impl Endpoint {
         let idle = self.idle.lock().pop().map(|(connection, _)| connection);
         // A server may close an idle connection at any moment, so a failure on one is not yet a failed delivery.
         if let Some(mut connection) = idle
-            && let Ok(response) = connection.send(target, payload).await
+            && let Ok(response) = send(&mut connection, target, payload).await
         {
             return Ok((connection, response));
         }
         let mut connection = connector.connect(target).await?;
-        let response = connection.send(target, payload).await?;
+        let response = send(&mut connection, target, payload).await?;
         Ok((connection, response))
     }
 }
 
-impl Connection {
-    async fn over(
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    ) -> Result<Connection, Failure> {
-        let mut builder = http1::Builder::new();
-        let (sender, driver) =
-            builder.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await?;
-        Ok(Connection { sender, _driver: JoinSet::from_iter([driver]) })
-    }
-
-    async fn send(&mut self, target: &Target, payload: &Payload) -> Result<Response<Incoming>, Failure> {
-        let request = Request::post(&target.path)
-            .header(HOST, &target.authority)
-            .header(CONTENT_TYPE, payload.content_type)
-            .header(CONTENT_LENGTH, payload.body.len())
-            .header(USER_AGENT, concat!("caudal/", env!("CARGO_PKG_VERSION")))
-            .body(Full::new(payload.body.clone()))?;
-        self.sender.ready().await?;
-        Ok(self.sender.send_request(request).await?)
-    }
-}
-
-/// Whether the body was read to its end.
-async fn discard(body: Incoming) -> bool {
-    Limited::new(body, RESPONSE_BYTES_MAX).collect().await.is_ok()
+async fn send(
+    connection: &mut Connection,
+    target: &Target,
+    payload: &Payload,
+) -> Result<Response<Incoming>, Failure> {
+    let request = Request::post(&target.path)
+        .header(HOST, &target.authority)
+        .header(CONTENT_TYPE, payload.content_type)
+        .header(CONTENT_LENGTH, payload.body.len())
+        .header(USER_AGENT, concat!("caudal/", env!("CARGO_PKG_VERSION")))
+        .body(Full::new(payload.body.clone()))?;
+    Ok(connection.send(request).await?)
 }

@@ -1,5 +1,6 @@
 //! Parses the URL of a push endpoint.
 
+use caudal_http::{host_and_port, parse_url, server_name};
 use hyper::Uri;
 use rustls::pki_types::ServerName;
 
@@ -7,7 +8,8 @@ use super::limits::URL_BYTES_MAX;
 
 #[derive(Debug)]
 pub(super) struct Target {
-    pub(super) is_tls: bool,
+    /// Like `path`, it must not be logged.
+    pub(super) uri: Uri,
     /// An IP address, or a name in lower case.
     pub(super) host: ServerName<'static>,
     pub(super) port: u16,
@@ -24,23 +26,12 @@ impl Target {
         if url.len() > URL_BYTES_MAX {
             return Err("the URL is longer than 2,048 bytes");
         }
-        let uri: Uri = url.parse().map_err(|_| invalid)?;
-        let (is_tls, default_port) = match uri.scheme_str() {
-            Some("https") => (true, 443),
-            Some("http") => (false, 80),
-            _ => return Err(invalid),
-        };
-        let host = uri.host().ok_or(invalid)?;
-        // Anything else in the authority is a credential or an invalid port.
-        let authority = uri.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
-        if uri.authority().is_none_or(|given| given.as_str() != authority) || uri.port_u16() == Some(0) {
-            return Err(invalid);
-        }
-        let host =
-            ServerName::try_from(host.trim_matches(['[', ']']).to_ascii_lowercase()).map_err(|_| invalid)?;
+        let uri = parse_url(url).ok_or(invalid)?;
+        let host = server_name(&uri).ok_or(invalid)?;
+        let authority = uri.authority().ok_or(invalid)?.to_string();
         let path =
             uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        Ok(Target { is_tls, host, port: uri.port_u16().unwrap_or(default_port), authority, path })
+        Ok(Target { host, port: host_and_port(&uri).1, authority, path, uri })
     }
 }
 
@@ -56,7 +47,7 @@ mod tests {
         let target = Target::parse("https://Hooks.example?token=1#top").unwrap();
         assert_eq!((&*target.host.to_str(), target.port, &*target.path), ("hooks.example", 443, "/?token=1"));
         let target = Target::parse("http://[::1]:81/a").unwrap();
-        assert_eq!((&*target.host.to_str(), &*target.authority, target.is_tls), ("::1", "[::1]:81", false));
+        assert_eq!((&*target.host.to_str(), &*target.authority, target.port), ("::1", "[::1]:81", 81));
         let long = format!("http://a/{}", "a".repeat(URL_BYTES_MAX));
         let invalid = "a.example|/a|ftp://a/|http://u:p@a/|http://a:80@b/|http://a:0/|http://a:99999/|http://a/\r\nx: y";
         for url in invalid.split('|').chain(["", "http://2130706433/", "http://[fe80::1%25lo]/", &long]) {
