@@ -65,9 +65,7 @@ fn now() -> i64 {
 /// The headers with which a sender delivers `body` at `time`.
 fn sign(scheme: &str, secret: &str, time: i64, body: &str) -> Vec<(&'static str, String)> {
     let mac = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
-    let hex = |text: &str| -> String {
-        mac(secret.as_bytes(), text).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
-    };
+    let hex = |text: &str| hex::encode(mac(secret.as_bytes(), text));
     match scheme {
         "stripe" => {
             vec![("stripe-signature", format!("t={time},v1=00,v1={},v0=00", hex(&format!("{time}.{body}"))))]

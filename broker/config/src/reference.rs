@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
+use caudal_display::toml::quoted;
 
 use super::keys::{
     self, ALLOW_EMPTY, BUDGETS, CONSUMER_SESSION_TIMEOUT, DEMOTION, FOLLOWER_FETCHING, Key, Kind,
@@ -85,11 +86,6 @@ fn written(kind: Kind, text: &str) -> String {
             format!("[{}]", items.join(", "))
         }
     }
-}
-
-/// No text of the table has a character that Rust and TOML quote differently.
-fn quoted(text: &str) -> String {
-    format!("{text:?}")
 }
 
 /// Sentences as comment lines of at most 110 characters.

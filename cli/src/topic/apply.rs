@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use caudal_client::{Admin, Error, ErrorKind};
+use caudal_display::units::with_unit;
 use serde::Serialize;
 
 use self::plan::TopicPlan;
 use super::file::TopicFile;
-use super::file::write::with_unit;
 use super::guard::{self, Warnings};
 use crate::cluster::outdated::warn_of_outdated_nodes;
 use crate::context::{Context, print, tell};

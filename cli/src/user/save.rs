@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
 use caudal_client::Profile;
+use caudal_display::toml::quoted;
 use toml::Spanned;
 
 use super::login::{Account, Credential};
@@ -88,11 +89,6 @@ fn sections(text: &str) -> Result<BTreeMap<String, Section>, Failure> {
         ))
     })?;
     Ok(file.remove("profile").unwrap_or_default())
-}
-
-/// A string of JSON is one of TOML too, except for one character.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
 }
 
 #[cfg(test)]

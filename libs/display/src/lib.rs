@@ -12,5 +12,6 @@ pub mod pair;
 pub mod record;
 pub mod size;
 pub mod time;
+pub mod toml;
 pub mod topic_change;
 pub mod units;

@@ -1,20 +1,14 @@
 //! Sizes, written for people.
 
+use crate::units::BINARY_SIZES;
+
 /// Writes a size for people, with three digits and a unit.
 #[expect(clippy::cast_precision_loss, reason = "three digits are shown")]
 pub fn show_size(bytes: u64) -> String {
-    if bytes < 1024 {
+    let Some((unit, size)) = BINARY_SIZES.into_iter().find(|(_, size)| bytes >= *size) else {
         return format!("{bytes} B");
-    }
-    let mut value = bytes as f64;
-    let mut unit = "B";
-    for name in ["KiB", "MiB", "GiB", "TiB"] {
-        if value < 1024.0 {
-            break;
-        }
-        value /= 1024.0;
-        unit = name;
-    }
+    };
+    let value = bytes as f64 / size as f64;
     if value < 10.0 { format!("{value:.2} {unit}") } else { format!("{value:.1} {unit}") }
 }
 

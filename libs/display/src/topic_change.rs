@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use caudal_proto::delay::{RUNGS, waiting_topic};
 
 use crate::counted::{counted, number};
+use crate::duration::duration_in_words;
 use crate::size::show_size;
 
 /// Records that expire this soon count as deleted, so that `6m` for six months is caught on a new topic too. By default, a
@@ -263,15 +264,6 @@ pub fn moved_keys(topic: &str, is_compacted: bool, contents: &Contents) -> Optio
 
 fn records(count: u64) -> String {
     format!("{} {}", number(count.cast_signed()), if count == 1 { "record" } else { "records" })
-}
-
-fn duration_in_words(ms: u64) -> String {
-    for (unit, name) in [(86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1000, "second")] {
-        if ms >= unit && ms.is_multiple_of(unit) {
-            return counted(ms / unit, name);
-        }
-    }
-    counted(ms, "millisecond")
 }
 
 #[cfg(test)]

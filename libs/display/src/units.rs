@@ -2,14 +2,16 @@
 
 pub use caudal_proto::duration::parse_duration;
 
-/// Units of size, in bytes.
-const SIZES: [(&str, u64); 11] = [
+use crate::duration::exact_duration;
+
+/// The units in which sizes are written, in bytes.
+pub(crate) const BINARY_SIZES: [(&str, u64); 4] =
+    [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+
+/// The other units that are read.
+const OTHER_SIZES: [(&str, u64); 7] = [
     ("", 1),
     ("B", 1),
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("TiB", 1 << 40),
     ("kB", 1_000),
     ("KB", 1_000),
     ("MB", 1_000_000),
@@ -25,7 +27,11 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     let fail = || format!("{text:?} is not a size: write 4096, 64KiB, 1MiB or 10GiB");
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let number: u64 = text[..digits].parse().map_err(|_| fail())?;
-    let (_, unit) = SIZES.iter().find(|(name, _)| *name == &text[digits..]).ok_or_else(fail)?;
+    let (_, unit) = BINARY_SIZES
+        .iter()
+        .chain(&OTHER_SIZES)
+        .find(|(name, _)| *name == &text[digits..])
+        .ok_or_else(fail)?;
     number.checked_mul(*unit).ok_or_else(|| format!("{text:?} is too large for a size"))
 }
 
@@ -43,6 +49,25 @@ pub fn plain_topic_value(key: &str, value: String) -> String {
     } else {
         value
     }
+}
+
+/// The reverse of [`plain_topic_value`]: a duration or a size in the largest unit that divides it. Other values are unchanged.
+pub fn with_unit(key: &str, value: &str) -> String {
+    // The parser of durations counts nanoseconds, so it cannot read a longer one.
+    let number = value.parse::<u64>().ok().filter(|number| (1..u64::MAX / 2_000_000).contains(number));
+    let written = number.and_then(|number| match key.rsplit('.').next()? {
+        "ms" => match exact_duration(number) {
+            (_, "ms") => None,
+            (count, "m") => Some((count, "min")),
+            other => Some(other),
+        },
+        "bytes" => {
+            let (unit, size) = BINARY_SIZES.into_iter().find(|(_, size)| number.is_multiple_of(*size))?;
+            Some((number / size, unit))
+        }
+        _ => None,
+    });
+    written.map_or_else(|| value.to_owned(), |(count, unit)| format!("{count}{unit}"))
 }
 
 #[cfg(test)]

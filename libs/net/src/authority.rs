@@ -103,14 +103,11 @@ impl AuthorityHash {
     }
 
     fn digits(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 
     fn of_digits(digits: &[u8]) -> Option<AuthorityHash> {
-        let (pairs, []) = digits.as_chunks::<2>() else { return None };
-        let digit = |digit: u8| char::from(digit).to_digit(16);
-        let bytes = pairs.iter().map(|[high, low]| Some((digit(*high)? * 16 + digit(*low)?) as u8));
-        bytes.collect::<Option<Vec<u8>>>()?.try_into().ok().map(AuthorityHash)
+        hex::decode(digits).ok()?.try_into().ok().map(AuthorityHash)
     }
 }
 

@@ -23,9 +23,7 @@ fn rows<const COLUMNS: usize>(kind: &str) -> Vec<[String; COLUMNS]> {
 }
 
 fn decode(hexadecimal: &str) -> Name {
-    let byte = |at: usize| u8::from_str_radix(&hexadecimal[at..at + 2], 16).unwrap();
-    let der: Vec<u8> = (0..hexadecimal.len()).step_by(2).map(byte).collect();
-    Name::from_der(&der).unwrap()
+    Name::from_der(&hex::decode(hexadecimal).unwrap()).unwrap()
 }
 
 #[test]

@@ -124,12 +124,7 @@ fn a_worker_whose_stdout_is_closed_stops_and_fails_no_record() {
 fn a_reason_that_does_not_fit_is_omitted_and_does_not_block_the_letter() {
     let broker = start("-c max.message.bytes=1024");
     // Random bytes, because a letter that is too large is compressed.
-    let noise = || {
-        (0..12)
-            .flat_map(|_| uuid::Uuid::new_v4().into_bytes())
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<String>()
-    };
+    let noise = || (0..12).map(|_| hex::encode(uuid::Uuid::new_v4())).collect::<String>();
     broker.input(format!("{}{}\n", noise(), noise())).ok("produce tasks -f %v{hex}\\n");
     broker.fails(
         ("consume --queue jobs -n 1 --exec", [format!("echo {}{} >&2; exit 65", noise(), noise())]),

@@ -40,8 +40,7 @@ impl Client {
 
     /// A signed request.
     pub fn request(&self, operation: &str, body: impl Into<Bytes>) -> Request<Bytes> {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let hash = |bytes: &[u8]| hex(digest::digest(&digest::SHA256, bytes).as_ref());
+        let hash = |bytes: &[u8]| hex::encode(digest::digest(&digest::SHA256, bytes).as_ref());
         let sign = |key: Vec<u8>, text: &str| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes()).as_ref().to_vec()
         };
@@ -58,7 +57,7 @@ impl Client {
         let headers = format!("host:{address}\nx-amz-date:{time}\nx-amz-target:{target}\n");
         let canonical = hash(format!("POST\n/\n\n{headers}\n{names}\n{}", hash(&body)).as_bytes());
         let key = scope.split('/').fold(format!("AWS4{secret}").into_bytes(), sign);
-        let signature = hex(&sign(key, &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{canonical}")));
+        let signature = hex::encode(sign(key, &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{canonical}")));
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={key_id}/{scope}, SignedHeaders={names}, Signature={signature}"
         );

@@ -9,10 +9,5 @@ const SECRET_DIGITS: usize = 40;
 /// The secret is derived, so that no data directory or backup contains it. A change here invalidates all access keys.
 pub(crate) fn secret_access_key(cluster_key: &Authority, id: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, cluster_key.secret_line().as_bytes());
-    hex(&hmac::sign(&key, format!("caudal access key {id}").as_bytes()).as_ref()[..SECRET_DIGITS / 2])
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    hex::encode(&hmac::sign(&key, format!("caudal access key {id}").as_bytes()).as_ref()[..SECRET_DIGITS / 2])
 }

@@ -16,7 +16,7 @@ use caudal_proto::secret::is_same;
 use tokio::time::sleep;
 
 use super::caller::{Caller, Identity, ProvenBy};
-use super::secret_keys::{hex, secret_access_key};
+use super::secret_keys::secret_access_key;
 use super::{ClientConnection, Needs};
 use crate::RequestContext;
 use crate::errors::shown;
@@ -212,6 +212,6 @@ impl RequestSignature<'_> {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes()).as_ref().to_vec()
         };
         let signing_key = self.scope.splitn(4, '/').fold(format!("AWS4{secret}").into_bytes(), sign);
-        is_same(hex(&sign(signing_key, self.string_to_sign)).as_bytes(), self.hex.as_bytes())
+        is_same(hex::encode(sign(signing_key, self.string_to_sign)).as_bytes(), self.hex.as_bytes())
     }
 }

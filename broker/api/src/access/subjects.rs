@@ -133,7 +133,7 @@ fn value(text: &str, separator: u8) -> Option<(Value, &str)> {
         match byte {
             b'"' if quoted || at == 1 => quoted = !quoted,
             b'\\' => {
-                let pair = bytes.get(at..at + 2).and_then(hex);
+                let pair = bytes.get(at..at + 2).and_then(|digits| Some(hex::decode(digits).ok()?[0]));
                 value.push(pair.or(bytes.get(at).copied())?);
                 at += if pair.is_some() { 2 } else { 1 };
             }
@@ -145,15 +145,10 @@ fn value(text: &str, separator: u8) -> Option<(Value, &str)> {
     }
     value.truncate(significant);
     let value = match text.starts_with('#') {
-        true => decoded(value[1..].chunks(2).map(hex).collect::<Option<_>>()?),
+        true => decoded(hex::decode(&value[1..]).ok()?),
         false => Value::Text(String::from_utf8(value).ok()?),
     };
     (!quoted).then_some((value, text.get(at..)?))
-}
-
-fn hex(pair: &[u8]) -> Option<u8> {
-    let [high, low] = pair else { return None };
-    u8::try_from(char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?).ok()
 }
 
 /// The value of `#` and hexadecimal DER.

@@ -9,7 +9,7 @@ use caudal_proto::{methods, v1};
 
 use super::users::{check_change, decide};
 use crate::RequestContext;
-use crate::access::secret_keys::{hex, secret_access_key};
+use crate::access::secret_keys::secret_access_key;
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{USER_KEY_BITS, USER_KEY_BYTES_MAX};
 
@@ -72,7 +72,7 @@ impl RequestContext {
             return Err(invalid("seed", format!("expected {SEED_BYTES} random bytes")));
         }
         let cluster_key = self.about.directory.tls().signer().ok_or(AccessRefusal::SecurityDisabled)?;
-        let id = hex(&digest::digest(&digest::SHA256, seed).as_ref()[..ACCESS_KEY_ID_DIGITS / 2]);
+        let id = hex::encode(&digest::digest(&digest::SHA256, seed).as_ref()[..ACCESS_KEY_ID_DIGITS / 2]);
         Ok((id.to_uppercase(), KeyKind::Kinesis { cluster_key }))
     }
 
@@ -104,7 +104,7 @@ fn rsa_key(der: &[u8]) -> Result<(String, KeyKind), Refusal> {
         invalid("public_key", format!("expected an RSA public key of {min} to {max} bits in DER"))
     })?;
     let hash = digest::digest(&digest::SHA256, &public_key);
-    Ok((hex(&hash.as_ref()[..20]), KeyKind::PubSub { public_key }))
+    Ok((hex::encode(&hash.as_ref()[..20]), KeyKind::PubSub { public_key }))
 }
 
 fn restored_access_key(request: &v1::CreateUserKeyRequest) -> Result<(String, KeyKind), Refusal> {

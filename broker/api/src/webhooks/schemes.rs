@@ -9,7 +9,6 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use tonic::codegen::http::HeaderMap;
 
-use crate::access::secret_keys::hex;
 use crate::limits::{
     WEBHOOK_SIGNATURES_MAX, WEBHOOK_SKEW_MS_MAX, WEBHOOK_TEXT_BYTES_MAX, WEBHOOK_VENDOR_HEADERS_MAX,
 };
@@ -76,7 +75,7 @@ pub(super) static SCHEMES: [Scheme; 4] = [
         signature_header: &["stripe-signature"],
         separator: ',',
         signature_prefix: "v1=",
-        encode: hex,
+        encode: |bytes| hex::encode(bytes),
         signs_id: false,
         timestamp: Some(Source::Item("t=")),
         id: Source::Field("id"),
@@ -90,7 +89,7 @@ pub(super) static SCHEMES: [Scheme; 4] = [
         signature_header: &["x-hub-signature-256"],
         separator: ',',
         signature_prefix: "sha256=",
-        encode: hex,
+        encode: |bytes| hex::encode(bytes),
         signs_id: false,
         timestamp: None,
         id: Source::Header(&["x-github-delivery"]),

@@ -29,7 +29,7 @@ pub(crate) use self::command::Command;
 use crate::call::Call;
 use crate::limits::ROWS_PER_PAGE;
 use crate::reply::{Failure, Outcome};
-use crate::url::{Parameters, Url, hex};
+use crate::url::{Parameters, Url};
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Column, table};
 use crate::view::text::{plural, visible};
@@ -229,10 +229,14 @@ impl Target {
         let context = call.topics(operation);
         let topic = context.topic_by_name(&call.topic)?;
         let id = topic_id_bytes(topic.id);
-        if call.parameters.get("topic_id").is_some_and(|submitted| submitted != hex(&id)) {
+        if call.parameters.get("topic_id").is_some_and(|submitted| submitted != hex::encode(&id)) {
             return Err(Failure::recreated(&call.topic));
         }
-        Ok(Target { context: context.with_topic_id(&call.topic, &id)?, topic, pin: ("topic_id", hex(&id)) })
+        Ok(Target {
+            context: context.with_topic_id(&call.topic, &id)?,
+            topic,
+            pin: ("topic_id", hex::encode(&id)),
+        })
     }
 }
 

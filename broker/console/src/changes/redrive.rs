@@ -15,7 +15,7 @@ use crate::limits::{READ_PATIENCE, REDRIVE_MS, SCAN_MS};
 use crate::pages::dead_letters;
 use crate::reply::{Failure, Outcome};
 use crate::scan::Cursor;
-use crate::url::{Url, hex};
+use crate::url::Url;
 use crate::view::layout::Page;
 use crate::view::text::{plural, visible};
 use crate::view::widgets::{Tone, message, notice};
@@ -85,14 +85,14 @@ struct Selection {
 async fn select(call: &Call, target: &DeadLetterTopic) -> Result<Selection, Failure> {
     let topic_id = topic_id_bytes(target.topic.id);
     if call.parameters.get("offset").is_some() {
-        if call.parameters.get("topic_id").is_some_and(|submitted| submitted != hex(&topic_id)) {
+        if call.parameters.get("topic_id").is_some_and(|submitted| submitted != hex::encode(&topic_id)) {
             return Err(Failure::recreated(&target.topic.name));
         }
         let partition = i32::from(call.parameters.required::<u16>("partition", "partition")?);
         let offset = call.parameters.required("offset", "offset")?;
         return Ok(Selection {
             letters: Letters::One { partition, offset },
-            pin: ("topic_id", hex(&topic_id)),
+            pin: ("topic_id", hex::encode(&topic_id)),
         });
     }
     // Without the ends, a form that is submitted again would also retry the letters that have failed again.

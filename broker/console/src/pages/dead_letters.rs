@@ -17,7 +17,7 @@ use crate::reply::{Failure, Outcome};
 use crate::scan::decode::Decoded;
 use crate::scan::filter::Filter;
 use crate::scan::{Cursor, Found, Origin, Query};
-use crate::url::{Url, hex};
+use crate::url::Url;
 use crate::view::key::key_line;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{numeric, table, text};
@@ -198,7 +198,7 @@ fn letter_url(call: &Call, letters: &DeadLetterTopic, page: &str, partition: i32
     let url = call.options.queue_url(&letters.queue.name, page);
     url.with("partition", partition)
         .with("offset", offset)
-        .with("topic_id", hex(&topic_id_bytes(letters.topic.id)))
+        .with("topic_id", hex::encode(topic_id_bytes(letters.topic.id)))
 }
 
 /// What the page of a record shows if that is a dead letter.

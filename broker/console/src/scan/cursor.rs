@@ -5,7 +5,6 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::reply::Failure;
-use crate::url::{from_hex, hex};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cursor {
@@ -20,7 +19,7 @@ impl Cursor {
     pub(crate) fn parse(text: &str) -> Result<Option<Cursor>, Failure> {
         let parse = || {
             let mut parts = text.split('.');
-            let topic_id = from_hex(parts.next()?)?.into();
+            let topic_id = hex::decode(parts.next()?).ok()?.into();
             let offsets =
                 parts.map(|part| if part == "x" { Some(None) } else { part.parse().ok().map(Some) });
             Some(Cursor { topic_id, offsets: offsets.collect::<Option<_>>()? })
@@ -33,7 +32,7 @@ impl Cursor {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex(&self.topic_id))?;
+        f.write_str(&hex::encode(&self.topic_id))?;
         self.offsets.iter().try_for_each(|offset| match offset {
             Some(offset) => write!(f, ".{offset}"),
             None => f.write_str(".x"),

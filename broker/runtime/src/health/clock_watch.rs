@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::trusted_time::Apart;
+use caudal_display::duration::rough_duration_in_words;
 
 use crate::clock::Clock;
 use crate::limits::{CLOCK_APART_MS, CLOCK_FOLLOWED_MS, CLOCK_TOLD_MS};
@@ -58,11 +59,7 @@ fn text(apart: Apart) -> String {
 
 /// The difference between two times, as text.
 fn distance(ms: i64, [later, earlier]: [&str; 2]) -> String {
-    let seconds = ms.unsigned_abs() / 1000;
-    let units = [(86_400, "days"), (3600, "hours"), (60, "minutes")];
-    let fits = |(size, _): &&(u64, _)| seconds >= 2 * size;
-    let (size, unit) = units.iter().find(fits).copied().unwrap_or((1, "seconds"));
-    format!("{} {unit} {}", seconds / size, if ms < 0 { earlier } else { later })
+    format!("{} {}", rough_duration_in_words(ms.unsigned_abs()), if ms < 0 { earlier } else { later })
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use caudal_display::duration::exact_duration;
 use caudal_transfer_kafka::{Config, HIDDEN};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -248,22 +249,17 @@ fn remedy(remedy: Remedy, source: &str) -> (Option<String>, String) {
         Remedy::Setting(key) => format!("{key}={source}"),
         Remedy::Duration { key, unit_ms, max_ms } => {
             match number.map(|count| count.saturating_mul(unit_ms)) {
-                Some(ms) if ms > max_ms => {
-                    remark = ", which is the maximum";
-                    format!("{key}={}", exact_duration(max_ms))
+                Some(ms) => {
+                    if ms > max_ms {
+                        remark = ", which is the maximum";
+                    }
+                    let (count, unit) = exact_duration(ms.min(max_ms).unsigned_abs());
+                    format!("{key}={}{count}{unit}", if ms < 0 { "-" } else { "" })
                 }
-                Some(ms) => format!("{key}={}", exact_duration(ms)),
                 None => return (None, format!("see the setting {key}")),
             }
         }
     };
     let advice = format!("set {setting}{remark}");
     (Some(setting), advice)
-}
-
-/// A duration for a configuration file, in the largest unit that loses nothing.
-fn exact_duration(ms: i64) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
-    let (unit, unit_ms) = units.into_iter().find(|(_, unit_ms)| ms % unit_ms == 0).unwrap_or(("ms", 1));
-    format!("{}{unit}", ms / unit_ms)
 }

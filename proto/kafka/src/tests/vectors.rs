@@ -12,8 +12,7 @@ use crate::messages::*;
 
 /// Checks bytes, given as hex digits, and their meaning.
 fn check<T: Field + Debug>(api: Api, version: i16, digits: &str, means: &str) {
-    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-    let bytes: Bytes = (0..digits.len()).step_by(2).map(byte).collect();
+    let bytes = Bytes::from(hex::decode(digits).unwrap());
     let message: T = read(api, version, bytes.clone()).unwrap();
     assert_eq!(meaning(&message).join(", "), means, "{api:?} {version}");
     assert_eq!(write(api, version, &message), bytes, "{api:?} {version}");

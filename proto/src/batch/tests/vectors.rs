@@ -162,6 +162,5 @@ fn compressed_batches_need_the_codecs() {
 }
 
 fn from_hex(hex: &str) -> Bytes {
-    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
-    (0..hex.len()).step_by(2).map(byte).collect()
+    hex::decode(hex).unwrap().into()
 }

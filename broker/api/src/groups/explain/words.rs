@@ -1,21 +1,10 @@
 //! Formats numbers, times and lists for people.
 
 pub(super) use caudal_display::counted::number;
+pub(super) use caudal_display::duration::rough_duration as time;
 
 /// Names that a list contains; further ones are only counted.
 const NAMED_MAX: usize = 3;
-
-/// A time, roughly: `0.8 s`, `40 s`, `3 min`, `2 h`, `5 days`.
-pub(super) fn time(ms: i64) -> String {
-    let seconds = ms / 1000;
-    match seconds {
-        ..10 => format!("{}.{} s", seconds, ms % 1000 / 100),
-        10..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", (seconds + 30) / 60),
-        7200..172_800 => format!("{} h", (seconds + 1800) / 3600),
-        _ => format!("{} days", (seconds + 43_200) / 86_400),
-    }
-}
 
 /// A count with its noun: `1 record`, `2 records`.
 pub(super) fn count(value: i64, thing: &str) -> String {

@@ -13,7 +13,7 @@ use caudal_proto::v1;
 use crate::changes::command::{Command, word};
 use crate::limits::FORM_BYTES_MAX;
 use crate::reply::Failure;
-use crate::url::{Parameters, from_hex};
+use crate::url::Parameters;
 
 /// The values of the fields that select a format, with their labels.
 pub(super) const ENCODINGS: [(&str, &str); 3] = [("text", "Text"), ("hex", "Hex"), ("base64", "Base64")];
@@ -86,7 +86,7 @@ pub(super) struct Draft(pub v1::Record);
 
 fn decode(text: &str, format: &str, what: &str) -> Result<Bytes, Failure> {
     let bytes = match format {
-        "hex" => from_hex(text),
+        "hex" => hex::decode(text.replace(char::is_whitespace, "")).ok(),
         "base64" => STANDARD.decode(text.split_whitespace().collect::<String>()).ok(),
         // Browsers submit every line break as CRLF.
         _ => Some(text.replace("\r\n", "\n").into_bytes()),

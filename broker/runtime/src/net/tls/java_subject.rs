@@ -54,11 +54,7 @@ fn spell_attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
 }
 
 fn hexadecimal(value: &Any) -> Option<String> {
-    let mut text = String::from("#");
-    for byte in value.to_der().ok()? {
-        text.push_str(&format!("{byte:02x}"));
-    }
-    Some(text)
+    Some(format!("#{}", hex::encode(value.to_der().ok()?)))
 }
 
 /// Unlike RFC 4514, Java escapes every `=` and `#`, and all leading and trailing spaces.

@@ -30,7 +30,7 @@ fn what_the_first_release_wrote_is_read_and_written_alike_and_does_the_same() {
     let mut catalog = Catalog::default();
     for (at, line) in RECORDED.lines().enumerate() {
         let (bytes, checksum) = line.split_once(' ').unwrap();
-        let bytes = from_hex(bytes);
+        let bytes = hex::decode(bytes).unwrap();
         let command = Command::decode(&bytes).unwrap();
         assert_eq!(command.encode(), bytes, "line {}: {command:?}", at + 1);
         catalog.apply(command.clone());
@@ -99,11 +99,6 @@ fn a_broker_s_default_that_another_one_does_not_know_is_left_out_until_all_do() 
     assert_eq!(written(&mut control), None);
     control.catalog.apply(Command::RegisterNode(known(2, NEXT)));
     assert_eq!(written(&mut control).map(|value| value.value).as_deref(), Some(LATER.1));
-}
-
-fn from_hex(text: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(byte).collect()
 }
 
 #[test]

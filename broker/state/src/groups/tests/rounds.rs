@@ -124,8 +124,7 @@ fn what_the_first_release_wrote_is_read_and_written_alike_and_does_the_same() {
     let mut groups = Groups::default();
     for (at, line) in RECORDED.lines().enumerate() {
         let (bytes, checksum) = line.split_once(' ').unwrap();
-        let byte = |at| u8::from_str_radix(&bytes[at..at + 2], 16).unwrap();
-        let bytes: Vec<u8> = (0..bytes.len()).step_by(2).map(byte).collect();
+        let bytes = hex::decode(bytes).unwrap();
         let round = GroupRound::decode(&bytes).unwrap();
         assert_eq!(round.encode(), bytes, "line {}: {round:?}", at + 1);
         groups.apply(round.clone());
