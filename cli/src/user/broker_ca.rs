@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use caudal_net::authority::AuthorityHash;
 use caudal_net::dial;
-use caudal_net::tls::{RootVerifier, client_builder, describe, explain, provider};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use caudal_net::tls::{RootVerifier, describe, explain};
+use rustls::ClientConnection;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConnection, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -114,7 +114,9 @@ fn handshake(
 ) -> io::Result<Vec<CertificateDer<'static>>> {
     tcp.set_nonblocking(false)?;
     tcp.set_read_timeout(Some(limit))?;
-    let config = client_builder().dangerous().with_custom_certificate_verifier(Arc::new(Unverified));
+
+    // The connection carries no data, and the caller verifies the chain.
+    let config = RootVerifier::accepting_any_certificate().client_builder();
     let mut tls =
         ClientConnection::new(Arc::new(config.with_no_client_auth()), name).map_err(io::Error::other)?;
     tls.complete_io(&mut tcp)?;
@@ -124,43 +126,4 @@ fn handshake(
 fn host(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
-}
-
-/// Accepts any server, for a connection that carries no data.
-#[derive(Debug)]
-struct Unverified;
-
-impl ServerCertVerifier for Unverified {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider().signature_verification_algorithms.supported_schemes()
-    }
 }

@@ -1,11 +1,7 @@
 //! Which certificates the connections to a provider accept.
 
-use std::sync::Arc;
-
-use caudal_net::tls::{RootVerifier, client_builder};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use caudal_net::tls::RootVerifier;
+use rustls::ClientConfig;
 
 use crate::providers::is_true;
 use crate::url::Provider;
@@ -22,62 +18,14 @@ pub(crate) fn configure(settings: &Settings, provider: Provider) -> Result<Clien
         roots.push(RootVerifier::system());
     }
     let name = format!("{}PROXY_CA_CERTIFICATE", provider.prefix());
-    match settings.library_option(provider, "PROXY_CA_CERTIFICATE").map(RootVerifier::from_pem) {
-        Some(Ok(of_proxy)) => roots.push(of_proxy),
-        None if !roots.is_empty() => {}
-        _ => return Err(OpenError::Variable { name, problem: "must contain a PEM certificate" }),
-    }
-    let verifier = Verifier { roots, accepts_invalid: is_set("ALLOW_INVALID_CERTIFICATES") };
-    Ok(client_builder()
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth())
-}
-
-/// Accepts a certificate that any of its roots accepts.
-#[derive(Debug)]
-struct Verifier {
-    /// Not empty. All of them verify signatures in the same way.
-    roots: Vec<RootVerifier>,
-    accepts_invalid: bool,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if self.accepts_invalid {
-            return Ok(ServerCertVerified::assertion());
-        }
-        let results =
-            self.roots.iter().map(|roots| roots.verify_server_cert(certificate, chain, name, ocsp, now));
-        results.reduce(Result::or).expect("invariant: there are roots")
+    let invalid = || OpenError::Variable { name: name.clone(), problem: "must contain a PEM certificate" };
+    if let Some(pem) = settings.library_option(provider, "PROXY_CA_CERTIFICATE") {
+        roots.push(RootVerifier::from_pem(pem).map_err(|_| invalid())?);
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.roots[0].verify_tls12_signature(message, certificate, signature)
+    let mut verifier = roots.into_iter().reduce(RootVerifier::merge).ok_or_else(invalid)?;
+    if is_set("ALLOW_INVALID_CERTIFICATES") {
+        verifier = RootVerifier::accepting_any_certificate();
     }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.roots[0].verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.roots[0].supported_verify_schemes()
-    }
+    Ok(verifier.client_builder().with_no_client_auth())
 }

@@ -21,6 +21,8 @@ use super::{PROVIDER, client_builder};
 pub struct RootVerifier {
     roots: RootCertStore,
     certificates: Vec<CertificateDer<'static>>,
+    checks_issuer: bool,
+    checks_name: bool,
 }
 
 impl RootVerifier {
@@ -45,7 +47,24 @@ impl RootVerifier {
     fn new(certificates: Vec<CertificateDer<'static>>) -> RootVerifier {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
-        RootVerifier { roots, certificates }
+        RootVerifier { roots, certificates, checks_issuer: true, checks_name: true }
+    }
+
+    /// Trusts the CAs of both verifiers, with all checks.
+    #[must_use]
+    pub fn merge(self, other: RootVerifier) -> RootVerifier {
+        RootVerifier::new([self.certificates, other.certificates].concat())
+    }
+
+    /// Accepts a trusted certificate for any name.
+    #[must_use]
+    pub fn accepting_any_name(self) -> RootVerifier {
+        RootVerifier { checks_name: false, ..self }
+    }
+
+    /// Accepts any certificate, so the server is not authenticated.
+    pub fn accepting_any_certificate() -> RootVerifier {
+        RootVerifier { checks_issuer: false, ..RootVerifier::new(Vec::new()) }
     }
 
     /// Begins the configuration of a client with this verifier.
@@ -85,11 +104,17 @@ impl ServerCertVerifier for RootVerifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if !self.checks_issuer {
+            return Ok(ServerCertVerified::assertion());
+        }
+
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = PROVIDER.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
             .or_else(|error| accept_self_signed(error, certificate, &self.certificates))?;
-        verify_server_name(&parsed, name)?;
+        if self.checks_name {
+            verify_server_name(&parsed, name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -143,5 +168,28 @@ mod tests {
         assert!(!accepts(&other, "broker", 2005), "the same name with another key");
         assert!(!accepts(&trusted, "elsewhere", 2005));
         assert!(!accepts(&trusted, "broker", 1995) && !accepts(&trusted, "broker", 2015));
+    }
+
+    #[test]
+    fn each_option_skips_only_its_own_check() {
+        let generate = || rcgen::generate_simple_self_signed(["broker".to_owned()]).unwrap().cert;
+        let (first, second) = (generate(), generate());
+        let trusting = |certificate: &rcgen::Certificate| RootVerifier::from_pem(&certificate.pem()).unwrap();
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(1 << 30));
+        for (verifier, expected) in [
+            (trusting(&first), [true, false, false]),
+            (trusting(&first).accepting_any_name(), [true, true, false]),
+            (trusting(&first).merge(trusting(&second)), [true, false, true]),
+            (RootVerifier::accepting_any_certificate(), [true, true, true]),
+        ] {
+            let accepted = [(&first, "broker"), (&first, "elsewhere"), (&second, "broker")].map(
+                |(certificate, host)| {
+                    verifier
+                        .verify_server_cert(certificate.der(), &[], &host.try_into().unwrap(), &[], now)
+                        .is_ok()
+                },
+            );
+            assert_eq!(accepted, expected);
+        }
     }
 }

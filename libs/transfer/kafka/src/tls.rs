@@ -1,13 +1,11 @@
 //! The TLS configuration that Kafka's `ssl.` properties describe.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use caudal_net::tls::{self, RootVerifier};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::properties::{Properties, PropertiesError, read_file};
 
@@ -28,9 +26,7 @@ pub(crate) fn config(properties: &Properties) -> Result<ClientConfig, Properties
         None => RootVerifier::system(),
     };
     let builder = match properties.get("ssl.endpoint.identification.algorithm") {
-        Some("" | "none") => {
-            tls::client_builder().dangerous().with_custom_certificate_verifier(Arc::new(AnyHostName(roots)))
-        }
+        Some("" | "none") => roots.accepting_any_name().client_builder(),
         _ => roots.client_builder(),
     };
     match (pem(properties, CHAIN)?, pem(properties, KEY)?) {
@@ -91,49 +87,4 @@ fn conversion(path: &str, is_truststore: bool) -> String {
         )
     };
     format!("{path} is not a PEM file: convert a JKS or PKCS #12 store with {commands}")
-}
-
-/// Verifies a broker's certificate but not its host name, as an empty `ssl.endpoint.identification.algorithm` requests.
-#[derive(Debug)]
-struct AnyHostName(RootVerifier);
-
-impl ServerCertVerifier for AnyHostName {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        // The name is checked last, so these errors imply a trusted certificate.
-        match self.0.verify_server_cert(certificate, chain, name, ocsp, now) {
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) => Ok(ServerCertVerified::assertion()),
-            result => result,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
 }
