@@ -23,28 +23,38 @@ const LAYERS: [&str; 15] = [
     "monitoring",
 ];
 
+/// The protocols and libraries on which every crate of the broker may depend.
+const SHARED: &[&str] = &[
+    "caudal-proto",
+    "caudal-kafka",
+    "caudal-display",
+    "caudal-http",
+    "caudal-net",
+    "caudal-schema",
+    "caudal-text",
+];
+
+/// What the crates of `lake/` may use of the main workspace.
+const LAKE_USES: &[&str] = &[
+    "caudal-proto",
+    "caudal-client",
+    "caudal-display",
+    "caudal-net",
+    "caudal-nss",
+    "caudal-schema",
+    "caudal-stamp",
+    "caudal-store",
+    "caudal-text",
+];
+
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
-    let is_protocol = matches!(
-        other,
-        "caudal-proto"
-            | "caudal-kafka"
-            | "caudal-display"
-            | "caudal-http"
-            | "caudal-net"
-            | "caudal-schema"
-            | "caudal-text"
-    );
+    let is_protocol = SHARED.contains(&other);
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto"
-        | "proto/kafka"
-        | "libs/net"
-        | "libs/schema"
-        | "libs/text"
-        | "tests/features"
-        | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "tests/features" | "examples/kafka/rust" => false,
+        "libs/net" | "libs/schema" | "libs/text" => false,
         "broker/node/protobuf-build" | "cli/input" | "cli/nss" | "cli/stamp" => false,
         "client" => matches!(other, "caudal-proto" | "caudal-net" | "caudal-schema" | "caudal-text"),
         "examples/orders" => other == "caudal-client",
@@ -79,18 +89,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         }
         "libs/transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
-            matches!(
-                other,
-                "caudal-proto"
-                    | "caudal-client"
-                    | "caudal-display"
-                    | "caudal-net"
-                    | "caudal-nss"
-                    | "caudal-schema"
-                    | "caudal-stamp"
-                    | "caudal-store"
-                    | "caudal-text"
-            ) || other.starts_with("caudal-lake-")
+            LAKE_USES.contains(&other) || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests/sim" if other.starts_with("caudal-broker") => {

@@ -88,7 +88,8 @@ impl Section {
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("the file is larger than {FILE_BYTES_MAX} bytes"));
         }
-        let text = decode(bytes).map_err(|line| format!("line {line} is not valid UTF-8: save the file as UTF-8"))?;
+        let text = decode(bytes)
+            .map_err(|line| format!("line {line} is not valid UTF-8: save the file as UTF-8"))?;
         let file: Section = toml::from_str(&text).map_err(|error| {
             let (line, message) = locate(&text, error.span().map_or(0, |span| span.start), error.message());
             format!("line {line}: {message}")

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_proto::delay::{RUNGS, waiting_topic};
 
-use crate::counted::{counted, number};
+use crate::counted::number;
 use crate::duration::duration_in_words;
 use crate::size::show_size;
 
