@@ -163,18 +163,20 @@ fn stage_unproven_records() -> (Cluster, usize) {
     }
 
     cluster.restart(&[0, 1, 2]);
-    wait_for_advice(&cluster);
+    wait_for_advice(&cluster, leader);
     (cluster, leader)
 }
 
-/// The arguments of the command with which health advises to export the copies.
-fn wait_for_advice(cluster: &Cluster) -> String {
+/// The arguments of the command with which health advises to export a broker's copies. A damaged replica that was replaced has
+/// set its log aside too, and then health names both.
+fn wait_for_advice(cluster: &Cluster, broker: usize) -> String {
+    let beginning = format!("log dump {}", cluster.brokers[broker].data().display());
     let health = wait::until("health names the copies", || {
-        wait::contains(cluster.run("cluster health").stdout, "`caudal log dump ")
+        wait::contains(cluster.run("cluster health").stdout, &format!("`caudal {beginning}"))
     });
     assert!(health.contains("offsets 4 to 24") && !health.contains("every replica"), "{health}");
-    let (_, advice) = health.split_once("`caudal log dump ").unwrap();
-    format!("log dump {}", advice.split('`').next().unwrap())
+    let (_, rest) = health.split_once(&beginning).unwrap();
+    format!("{beginning}{}", rest.split('`').next().unwrap())
 }
 
 #[test]
@@ -183,7 +185,7 @@ fn records_that_cannot_be_proven_can_be_exported_until_their_loss_is_accepted() 
     cluster.brokers[leader].kill().unwrap();
     cluster.restart(&[leader]);
 
-    let dump = cluster.json(wait_for_advice(&cluster));
+    let dump = cluster.json(wait_for_advice(&cluster, leader));
     let batches = dump["entries"].as_array().unwrap().iter().filter_map(|entry| entry["records"].as_array());
     let exported: String =
         batches.flatten().map(|record| format!("{}\n", record["value"].as_str().unwrap())).collect();

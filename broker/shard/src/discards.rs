@@ -275,7 +275,10 @@ impl Shard {
 
     /// For a report of lost records: where an operator may still find them.
     pub(super) fn discarded_advice(&self, partition: PartitionId) -> String {
-        let Available::Logs(_) = self.discards.available(partition) else { return String::new() };
+        // Logs that are not listed yet count too: an operator must not accept the loss without having heard of them.
+        if matches!(self.discards.available(partition), Available::None) {
+            return String::new();
+        }
         format!(
             "; accepting the loss deletes files that this broker has set aside, which may have unverified copies: export them \
              first with `caudal log dump {} --records`",
