@@ -82,3 +82,6 @@ pub const STRANGER_WARNING_MS: u64 = 10_000;
 /// How many of those checks in a row must find a member that the controller does not know. One that has just joined may connect
 /// before the catalog shows it.
 pub const OUTDATED_CHECKS: u32 = 4;
+
+/// How often a starting broker checks whether its cluster has reached the floor of format levels.
+pub const FLOOR_CHECK_MS: u64 = 100;

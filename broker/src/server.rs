@@ -7,6 +7,7 @@
 //! ```
 
 mod begin;
+mod floor;
 mod formation;
 mod http_server;
 mod in_place;
@@ -54,6 +55,7 @@ use crate::runtime::disk::{data_format, open_files, usage_report};
 use crate::runtime::health::{clock_watch, deleted_files, disk_space, rebuild_note, remote_health};
 use crate::runtime::host::{executor, memory};
 use crate::runtime::lifecycle::{Failure, Lifecycle, Phase};
+use crate::runtime::mail::handle::Handle;
 use crate::runtime::mail::mailbox::Mailbox;
 use crate::runtime::meters::Meters;
 use crate::runtime::net::listener;
@@ -110,6 +112,9 @@ pub enum ServeError {
     /// Another cluster has a member at this broker's address.
     #[error(transparent)]
     SecondCluster(#[from] SecondCluster),
+    /// The upgrade needs all brokers to be stopped.
+    #[error(transparent)]
+    MixedReleases(#[from] floor::MixedReleases),
     /// The replica of the control partition has lost acknowledged entries.
     #[error(
         "this broker's metadata lacks changes that it had acknowledged, as after a return to an older disk \
@@ -292,7 +297,7 @@ fn run_boxed(
     let threads = Shards::start(&broker, meta, logs, listeners, &http_server.state)?;
     let bound = (grpc, peer, http_server.address, kafka_address);
     waiting.spawn(threads.upkeep.clone().run());
-    let served = waiting.block_on(broker.serve(bound, &mut shutdown, on_ready));
+    let served = waiting.block_on(broker.serve(bound, &threads.upkeep.handle, &mut shutdown, on_ready));
     threads.join();
     http_server.close();
     broker.outcome(served)
@@ -441,6 +446,7 @@ impl Broker {
     async fn serve(
         &self,
         (grpc, peer, http, kafka): (SocketAddr, SocketAddr, SocketAddr, Option<String>),
+        control: &Handle,
         shutdown: impl Future<Output = ()>,
         on_ready: impl FnOnce(Ready),
     ) -> Result<(), ServeError> {
@@ -450,6 +456,10 @@ impl Broker {
         let ready = tokio::select! {
             () = &mut shutdown => false,
             () = self.life.reached(Phase::Stopping) => false,
+            Err(error) = floor::reach(self.transport.directory(), &self.views, control) => {
+                outcome = Err(error.into());
+                false
+            }
             () = self.opened() => true,
             ended = self.watch_cluster() => {
                 outcome = ended;
@@ -540,7 +550,7 @@ impl Broker {
         }
     }
 
-    /// Waits until the control partition has a leader, and every partition with a replica here is open or closed after a fault.
+    /// Waits until the control partition has a leader, the cluster has reached the floor, and every partition with a replica here is open or closed after a fault.
     async fn opened(&self) {
         let mut changes = self.views.changes();
         let (mut catalog, mut served) = (self.views.catalog(), 0);
@@ -564,6 +574,7 @@ impl Broker {
         let placements = catalog.topics().flat_map(|topic| topic.placements());
         let own = placements.filter(|(_, placement)| here(placement));
         known
+            && catalog.has_floor()
             && self.is_served(PartitionId::CONTROL, false)
             && catalog.topic_by_id(TopicId::GROUPS).is_some()
             && all_by_now(own, served, |(id, placement)| self.is_served(id, placement.replicas.len() == 1))

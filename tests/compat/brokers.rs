@@ -12,7 +12,7 @@ use crate::compat::site::RETAINING;
 
 /// Where the brokers of the cluster hear each other. Their folders say so, and a cluster that is started again must be
 /// found there: on addresses of this machine alone that nothing else uses.
-const PEERS: [&str; 3] = ["127.83.61.1:17172", "127.83.61.2:17172", "127.83.61.3:17172"];
+pub(crate) const PEERS: [&str; 3] = ["127.83.61.1:17172", "127.83.61.2:17172", "127.83.61.3:17172"];
 
 /// Which brokers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -60,6 +60,8 @@ pub(crate) struct Network {
     pub(crate) faulty: bool,
     /// Messages for which this returns `true` are lost.
     pub(crate) drops: Box<dyn Fn(&Letter) -> bool>,
+    /// Changes a message as it is sent.
+    pub(crate) rewrites: Box<dyn Fn(&mut peer::Message)>,
 }
 
 /// Messages on their way at a time; further ones are lost, as from a full queue.
@@ -74,11 +76,15 @@ impl Network {
             cuts: BTreeSet::new(),
             faulty: true,
             drops: Box::new(|_| false),
+            rewrites: Box::new(|_| {}),
         }
     }
 
     /// Whether the message is on its way; one that is not is known to be lost.
-    pub(crate) fn send(&mut self, from: usize, to: usize, letter: Letter) -> bool {
+    pub(crate) fn send(&mut self, from: usize, to: usize, mut letter: Letter) -> bool {
+        if let Letter::Message(message) = &mut letter {
+            (self.rewrites)(message);
+        }
         if self.cuts.contains(&(from, to)) || self.flights.len() >= FLIGHTS_MAX {
             return false;
         }

@@ -15,7 +15,6 @@ mod repairs;
 mod resizing;
 mod retargeting;
 mod scale;
-mod upgrades;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -73,11 +73,6 @@ impl RequestContext {
             .register(move |views| views.catalog().topics().flat_map(|topic| source(topic)).collect());
     }
 
-    /// The format level that is active, as far as this broker knows.
-    pub fn active_format_level(&self) -> u32 {
-        self.views.catalog().level_in_use()
-    }
-
     /// This broker's id; 0 until it is registered.
     pub fn node(&self) -> i32 {
         self.views.node().map_or(0, |node| node.0)

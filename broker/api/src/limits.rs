@@ -55,12 +55,6 @@ pub const FETCH_WAIT_MS_MAX: u32 = 60_000;
 /// How long the creation of a topic waits for the leaders of its partitions.
 pub const CREATE_WAIT_MS: u64 = 5_000;
 
-/// How long a request waits for the cluster to activate the format level that it needs.
-pub const LEVEL_WAIT_MS: u64 = 10_000;
-
-/// The pause between the attempts of such a request.
-pub const LEVEL_CHECK_MS: u64 = 25;
-
 /// How long `DescribeBalancer` waits for the controller to examine the latest change. It begins a pass every second.
 pub const BALANCER_WAIT_MS: u64 = 3_000;
 

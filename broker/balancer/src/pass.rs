@@ -146,10 +146,10 @@ impl Pass {
             blocked = Some(Cause::Stalled);
             self.wait(Cause::Stalled, Some(id), None);
         } else if leader.is_some() && receivers.iter().all(|node| self.brokers.is_up(*node)) {
-            // Below format level 4 the reason is not recorded.
-            let reason = if self.catalog.has_balancer() { placement.reason } else { MoveReason::Repair };
             let slots = slots_for(size, self.catalog.balancer().bytes_per_second);
-            receivers.iter().for_each(|node| self.brokers.update(*node, |it| it.take_slots(slots, reason)));
+            receivers
+                .iter()
+                .for_each(|node| self.brokers.update(*node, |it| it.take_slots(slots, placement.reason)));
         }
         if blocked.is_none()
             && let Some(leader) = leader
@@ -234,9 +234,7 @@ impl Pass {
         reason: MoveReason,
         rate: Option<u64>,
     ) {
-        if !self.catalog.has_balancer() {
-            self.commands.push(Command::StartMove { partition, to, rate: None });
-        } else if let Some(placement) = self.catalog.placement_of(partition)
+        if let Some(placement) = self.catalog.placement_of(partition)
             && self.targets.iter().all(|it| it.partition != partition)
         {
             self.targets.push(Target { partition, epoch: Some(placement.epoch), to, reason, rate });

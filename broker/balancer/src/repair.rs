@@ -41,9 +41,6 @@ impl Pass {
         failed.sort_by_key(|((node, replica), _)| (self.brokers.is_up(*node), leader.votes(*replica)));
         let failed: Vec<(NodeId, MoveReason)> =
             failed.into_iter().map(|((node, _), reason)| (node, reason)).collect();
-        if placement.moving.is_some() && !self.catalog.has_balancer() {
-            return self.abandon(&case, &failed);
-        }
         if self.is_pointless(&case, &failed) {
             return self.set_target(id, nodes(&placement.replicas), placement.reason, None);
         }
@@ -109,7 +106,7 @@ impl Pass {
         None
     }
 
-    /// The reason of a move whose brokers the controller may choose. Below format level 4, removals recorded none.
+    /// The reason of a move whose brokers the controller may choose. A removal that began in an old cluster has recorded none.
     fn automatic_reason(&self, placement: &PartitionPlacement) -> Option<MoveReason> {
         match placement.reason {
             MoveReason::Manual => {
@@ -129,18 +126,6 @@ impl Pass {
         can_return
             && (placement.reason == MoveReason::Removal
                 || (placement.reason.is_balancing() && !failed.is_empty()))
-    }
-
-    /// Below format level 4 a target cannot change, but a move can be cancelled and begun again.
-    fn abandon(&mut self, case: &Case<'_>, failed: &[(NodeId, MoveReason)]) {
-        let Some((node, _)) = failed.iter().find(|(node, _)| !self.brokers.is_up(*node)) else { return };
-        let placement = case.placement;
-        match placement.successor.is_none()
-            && placement.replicas.iter().all(|(home, _)| self.brokers.is_up(*home))
-        {
-            true => self.commands.push(Command::CancelMove { partition: case.id }),
-            false => self.wait(Cause::FormatLevel(*node), Some(case.id), None),
-        }
     }
 
     /// How many replicas a partition of `__groups` should have. It has fewer only if too few members remain.
@@ -183,9 +168,7 @@ impl Pass {
             && self.automatic_reason(placement) != Some(MoveReason::Removal);
         let reason =
             if has_other_purpose || reason.is_balancing() { reason.min(MoveReason::Repair) } else { reason };
-        let is_accepted =
-            self.catalog.has_balancer() || to.iter().all(|node| !self.brokers.is(*node, Broker::is_leaving));
-        is_accepted.then_some((to, reason))
+        Some((to, reason))
     }
 
     /// Adds the replicas that a partition of an internal topic lacks: all or none.

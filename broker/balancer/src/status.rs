@@ -71,8 +71,6 @@ pub enum Cause {
     NoTarget(NodeId),
     /// `__groups` needs more replicas, and no broker can take them.
     NoTargetForGroups,
-    /// Moves to this broker need new targets, which needs format level 4.
-    FormatLevel(NodeId),
     /// This broker is leaving, but the control partition cannot do without it until other brokers are up.
     ControlVoters(NodeId),
     /// Moves have made no progress for a minute, although their brokers are up.
@@ -97,6 +95,6 @@ pub struct BrokerStatus {
     pub node: NodeId,
     /// For how long this controller has seen it down; `None` if it is up.
     pub down_ms: Option<u64>,
-    /// `None` until it has reported, which needs format level 4.
+    /// `None` until it has reported.
     pub disk: Option<Disk>,
 }

@@ -23,7 +23,6 @@ struct World {
     reconciler: Reconciler,
     groups: Groups,
     now_ms: u64,
-    level: u32,
     down: BTreeSet<NodeId>,
     /// The size of each partition, and what else is on each disk of 100 GiB.
     bytes: u64,
@@ -58,10 +57,10 @@ impl Cluster for Groups {
 
 impl World {
     /// Brokers in these racks, with a topic whose partitions are on the first three.
-    fn new(level: u32, racks: &[&str], partitions: i32) -> World {
-        let mut world = World { level, bytes: MIB, ..World::default() };
+    fn new(racks: &[&str], partitions: i32) -> World {
+        let mut world = World { bytes: MIB, ..World::default() };
         (1..).zip(racks).for_each(|(host, rack)| world.join(host, rack));
-        world.apply(Command::UseLevel(level));
+        world.apply(Command::UseLevel(LEVEL));
         let nodes = |at: i32| (at..at + 3).map(|node| NodeId(node % 3 + 1)).collect();
         let partitions = (0..partitions).map(nodes).collect();
         let topic =
@@ -71,7 +70,7 @@ impl World {
     }
 
     fn in_mode(mode: BalancerMode, racks: &[&str], partitions: i32) -> World {
-        let mut world = World::new(LEVEL, racks, partitions);
+        let mut world = World::new(racks, partitions);
         world.configure(BalancerChange {
             mode: Some(mode),
             dead_after_ms: Some(100_000),
@@ -91,7 +90,7 @@ impl World {
             peer_address: format!("host{host}:7172"),
             rack: Some(rack.to_owned()).filter(|rack| !rack.is_empty()),
             name: None,
-            level: self.level,
+            level: LEVEL,
         }));
     }
 
@@ -104,7 +103,6 @@ impl World {
     }
 
     fn apply(&mut self, command: Command) {
-        assert!(command.level() <= self.level, "{command:?}");
         let reply = self.catalog.apply(command.clone()).0;
         assert!(!matches!(reply, Reply::Done(Err(_))), "{command:?}: {reply:?}");
     }

@@ -298,8 +298,8 @@ pub enum Refusal {
         /// The last one.
         last: Offset,
     },
-    /// The cluster begins to use the command level that this change needs.
-    #[error("this operation needs a newer format level, which the cluster is activating: try again")]
+    /// The cluster was upgraded from an old format level, and has not reached the floor yet.
+    #[error("the cluster is activating the format level that this release needs: try again")]
     LevelRises,
     /// This broker does not know the topic, and no other broker says whether it exists.
     #[error(

@@ -58,26 +58,8 @@ pub(super) enum Kind {
 /// default.
 pub(super) const KAFKA_LISTEN: &str = "kafka.listen";
 
-/// Commented out in the shipped file, so that release 0.2.0 can still read that file.
-pub(super) const STALL_TIMEOUT: &str = "stall_timeout_ms";
-
-/// Likewise for release 0.3.0, which would also reject a new section.
-pub(super) const BUDGETS: &[&str] = &[
-    "offset_retention",
-    "max_group_bytes",
-    "max_annotation_bytes",
-    "transactional_id_retention",
-    "max_transactional_id_bytes",
-    "max_producer_ids",
-];
-
-/// Likewise for release 0.4.0.
-pub(super) const ALLOW_EMPTY: &str = "data.allow_empty";
+/// It needs `node.rack`.
 pub(super) const FOLLOWER_FETCHING: &str = "kafka.follower_fetching";
-
-/// Likewise for release 0.5.0.
-pub(super) const DEMOTION: &str = "cluster.demotion";
-pub(super) const CONSUMER_SESSION_TIMEOUT: &str = "kafka.consumer_session_timeout_ms";
 
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
@@ -93,7 +75,7 @@ const KEYS: &[Key] = &[
         set: |config, text| path(text).map(|path| config.data_dir = path),
     },
     Key {
-        name: ALLOW_EMPTY,
+        name: "data.allow_empty",
         kind: Kind::Boolean,
         default: Some("true"),
         example: "",
@@ -227,7 +209,7 @@ const KEYS: &[Key] = &[
         },
     },
     Key {
-        name: CONSUMER_SESSION_TIMEOUT,
+        name: "kafka.consumer_session_timeout_ms",
         kind: Kind::Duration,
         default: Some("45000"),
         example: "",
@@ -316,7 +298,7 @@ const KEYS: &[Key] = &[
         },
     },
     Key {
-        name: DEMOTION,
+        name: "cluster.demotion",
         kind: Kind::Boolean,
         default: Some("true"),
         example: "",
@@ -434,7 +416,7 @@ const KEYS: &[Key] = &[
         set: |config, text| micros_in(text, 0..=POLL_MICROS_MAX).map(|micros| config.poll_us = micros),
     },
     Key {
-        name: STALL_TIMEOUT,
+        name: "stall_timeout_ms",
         kind: Kind::Duration,
         default: Some("30000"),
         example: "",
@@ -457,8 +439,7 @@ const KEYS: &[Key] = &[
         default: Some("67108864"),
         example: "",
         doc: "The size of the consumer groups in each of the 16 coordinator partitions, above which new \
-              groups are rejected. Existing groups have a reserve. At most 28 MiB apply below format level \
-              4.",
+              groups are rejected. Existing groups have a reserve.",
         set: |config, text| size_in(text, GROUP_BUDGET_BYTES).map(|bytes| config.budgets.group_bytes = bytes),
     },
     Key {
@@ -467,7 +448,7 @@ const KEYS: &[Key] = &[
         default: Some("16777216"),
         example: "",
         doc: "The size of all topic annotations, above which new labels and tags are rejected. Kinesis \
-              streams and standbys have a reserve. At most 7 MiB apply below format level 4.",
+              streams and standbys have a reserve.",
         set: |config, text| {
             size_in(text, ANNOTATION_BUDGET_BYTES).map(|bytes| config.budgets.annotation_bytes = bytes)
         },
@@ -477,7 +458,7 @@ const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("7d"),
         example: "",
-        doc: "How long an idle transactional id is kept. It applies from format level 4.",
+        doc: "How long an idle transactional id is kept.",
         set: |config, text| retention_ms(text).map(|ms| config.budgets.transactional_ids.retention_ms = ms),
     },
     Key {
@@ -486,7 +467,7 @@ const KEYS: &[Key] = &[
         default: Some("16777216"),
         example: "",
         doc: "The size of the transactional ids in each of the 16 coordinator partitions, above which idle \
-              ids expire early. It applies from format level 4.",
+              ids expire early.",
         set: |config, text| {
             size_in(text, TRANSACTIONAL_ID_BUDGET_BYTES)
                 .map(|bytes| config.budgets.transactional_ids.bytes = bytes)

@@ -5,10 +5,7 @@ use std::fmt::Write;
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 use caudal_display::toml::quoted;
 
-use super::keys::{
-    self, ALLOW_EMPTY, BUDGETS, CONSUMER_SESSION_TIMEOUT, DEMOTION, FOLLOWER_FETCHING, Key, Kind,
-    STALL_TIMEOUT,
-};
+use super::keys::{self, Key, Kind};
 use super::{registry, remote, webhook};
 
 const HEAD: &str = "\
@@ -30,12 +27,7 @@ const TOPIC_HEAD: &str = "\
 pub fn reference() -> String {
     let mut file = HEAD.to_owned();
     // TOML wants keys without a section before all sections.
-    // Release 0.3.0 would reject a [registry] or [remote] section, so those keys are written in full.
-    let has_section = |key: &&Key| {
-        key.name.contains('.')
-            && !key.name.starts_with(remote::SECTION)
-            && !key.name.starts_with(registry::SECTION)
-    };
+    let has_section = |key: &&Key| key.name.contains('.');
     for key in keys::all().filter(|key| !has_section(key)) {
         file.push('\n');
         entry(&mut file, key.name, key);
@@ -70,10 +62,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
         || key.name.starts_with(registry::SECTION)
         || key.name.starts_with(remote::SECTION)
         || key.name.starts_with("tls.")
-        || BUDGETS.contains(&key.name)
-        || key.name == CONSUMER_SESSION_TIMEOUT
-        || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY, FOLLOWER_FETCHING, DEMOTION]
-            .contains(&key.name);
+        || ["security.require", "security.disabled"].contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }
 

@@ -73,7 +73,7 @@ families! {
     BATCHES Counter "caudal_batches_total" "Batches produced through requests and streams, by outcome: OK or the error reason";
     COMMIT_SECONDS Histogram "caudal_commit_duration_seconds" "Time from the arrival of an acks=all batch at its partition's shard to its acknowledgement";
     ROUND_SECONDS Histogram "caudal_disk_round_duration_seconds" "Duration of one piece of disk work: a sync of the journal or of a segment, or the creation and deletion of files";
-    JOURNAL_ENABLED Gauge "caudal_journal_enabled" "1 if small writes to several partitions share one sync; this requires format level 4";
+    JOURNAL_ENABLED Gauge "caudal_journal_enabled" "1 if small writes to several partitions share one sync";
     JOURNAL_BYTES Gauge "caudal_journal_bytes" "Bytes that a start after a crash would replay";
     JOURNAL_WRITES Counter "caudal_journal_writes_total" "Segment syncs that the journal has replaced";
     JOURNAL_OVERFLOWS Counter "caudal_journal_overflows_total" "Small writes that needed a sync of their own, because the journal or the disk was full";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker_balancer::control_voters;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
-use caudal_broker_state::{Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_LEVEL, FIRST_NODE, NewMember};
+use caudal_broker_state::{Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_NODE, NewMember};
 use caudal_proto::peer;
 use uuid::Uuid;
 
@@ -29,8 +29,8 @@ impl Node {
                     address: String::new(),
                     peer_address: founder.peer_address.clone(),
                     rack: None,
-                    // Until the broker announces its own level.
-                    level: FIRST_LEVEL,
+                    // A founder that does not support this level cannot take part.
+                    level: own.level,
                     name: None,
                 },
             })

@@ -183,7 +183,6 @@ impl Node {
         if to == self.options.identity.node {
             return self.receive_confirmation(to, confirmation);
         }
-        // An older release drops a message that is for no replica.
         let mut message = new_message(PartitionId::CONTROL, ReplicaId(0), ReplicaId(0));
         message.confirmation = Some(Box::new(confirmation));
         self.shard.send(to, peer::Class::Control, message);

@@ -14,7 +14,6 @@ use caudal_broker_state::{
 };
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
-use super::levels::check_own_release;
 use super::partition::{Partition, RepairPeers};
 use super::placement::ReplicaPlacement;
 use super::replicated::{Replicated, State};
@@ -129,8 +128,6 @@ impl Node {
         let mut takers = control.catalog.takers(|node| !self.shard.down.contains(&node));
         takers.limit = self.options.replica_limit.clone();
         match control.catalog.plan(request, &self.options.defaults, &takers) {
-            // Nothing of it is done, so that the caller can repeat it as a whole.
-            plan if plan.awaits_level() => Err(Refusal::LevelRises),
             Plan::Answer(reply) => Ok(Some(reply)),
             Plan::Propose { mut command, answered } => {
                 control.catalog.add_term_floors(&mut command, now.wall_ms);
@@ -152,9 +149,14 @@ impl Node {
         command: &Command,
         disk: &mut dyn DiskSpace,
     ) -> Result<Index, Refusal> {
-        if !matches!(command, Command::Balancer(BalancerCommand::UseLevelWithout { .. })) {
-            self.need_level(now, command.level(), disk)?;
+        let reaches_floor = matches!(
+            command,
+            Command::Found { .. } | Command::Balancer(BalancerCommand::UseLevelWithout { .. })
+        );
+        if !reaches_floor && self.control.as_ref().is_some_and(|control| !control.catalog.has_floor()) {
+            return Err(Refusal::LevelRises);
         }
+
         let partition = self.partitions.get_mut(&PartitionId::CONTROL).ok_or(Refusal::LeaderNotReady)?;
         partition.propose_command(now, command.encode(), disk, &mut self.shard)
     }
@@ -316,6 +318,11 @@ impl Node {
             }
         }
     }
+}
+
+/// Errors: the cluster uses a level that this release does not support, so the control partition must stop here.
+fn check_own_release(catalog: &Catalog, level: u32) -> Result<(), String> {
+    catalog.check_release(level).map_err(|refusal| refusal.to_string())
 }
 
 /// Whether a broker must know of a change before it deletes records.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use caudal_broker_balancer::limits::STABLE_MS;
 use caudal_broker_balancer::{Cluster, Disk, Leader, Reconciler, Status, Usage};
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_base::refusal::Refusal;
@@ -57,24 +56,15 @@ impl Node {
     pub(super) fn balancer_request(&mut self, request: &BalancerRequest) -> Result<(), Refusal> {
         self.find(PartitionId::CONTROL)?.0.check_writable()?;
         let now_ms = self.observed_ms();
-        match request {
-            BalancerRequest::Hold => self.reconciler().ok_or(Refusal::LeaderNotReady)?.hold(now_ms),
-            BalancerRequest::UseLevelWithout(nodes) => {
-                if let Some(&node) = nodes.iter().find(|node| self.down_ms(**node) < Some(STABLE_MS)) {
-                    return Err(Refusal::OldBroker { node });
-                }
-            }
-            _ => {}
+        if matches!(request, BalancerRequest::Hold) {
+            self.reconciler().ok_or(Refusal::LeaderNotReady)?.hold(now_ms);
         }
         Ok(())
     }
 
-    /// Passes this broker's report to the controller. Below format level 4, that may be a release which cannot read it.
+    /// Passes this broker's report to the controller.
     pub(super) fn report_usage(&mut self, usage: Usage) {
         let (here, now_ms) = (self.options.identity.node, self.observed_ms());
-        if !self.control.as_ref().is_some_and(|control| control.catalog.has_balancer()) {
-            return;
-        }
         if let Some(reconciler) = self.reconciler() {
             reconciler.note_usage(here, usage, now_ms);
         } else if let Some((mut message, to)) = self.to_control_leader() {
@@ -111,12 +101,8 @@ impl Node {
         statuses: &[peer::PartitionStatus],
         disk: &mut dyn DiskSpace,
     ) {
-        if let Some(level) = statuses.iter().map(|status| status.level).filter(|level| *level > 0).min() {
-            // The coordinator tries again until the cluster uses the level.
-            let _ = self.need_level(now, level, disk);
-        }
         let Some(control) = &mut self.control else { return };
-        let (mut commands, mut moves) = (Vec::new(), Vec::new());
+        let mut moves = Vec::new();
         for status in statuses {
             let has_loss = control.heard.note_leader(&control.catalog, status, self.shard.ticks);
             let Some(reconciler) = &mut control.reconciler else { continue };
@@ -124,20 +110,11 @@ impl Node {
                 reconciler.note_loss();
             }
             // The leader repeats its status, and a second command for the same move has no effect.
-            match finished(&control.catalog, status) {
-                Some((partition, _)) if control.catalog.has_balancer() => {
-                    moves.push((partition, status.placement_epoch))
-                }
-                Some((partition, replicas)) => commands.push(Command::FinishMove { partition, replicas }),
-                None => {}
-            }
+            moves.extend(finished(&control.catalog, status).map(|id| (id, status.placement_epoch)));
         }
+        // The reconciler need not wait for this command.
         if !moves.is_empty() {
-            commands.push(Command::Balancer(BalancerCommand::FinishMoves(moves)));
-        }
-        // The reconciler need not wait for these.
-        for command in commands {
-            let _ = self.propose_command(now, &command, disk);
+            let _ = self.propose_command(now, &Command::Balancer(BalancerCommand::FinishMoves(moves)), disk);
         }
     }
 }
@@ -169,8 +146,8 @@ impl Cluster for Node {
     }
 }
 
-/// The partition whose move ends with this status, and its voters.
-fn finished(catalog: &Catalog, status: &peer::PartitionStatus) -> Option<(PartitionId, Vec<ReplicaId>)> {
+/// The partition whose move ends with this status.
+fn finished(catalog: &Catalog, status: &peer::PartitionStatus) -> Option<PartitionId> {
     let partition = PartitionId::of_fields(&status.topic_id, status.partition)?;
     let placement = catalog.placement_of(partition)?;
     let target = placement.moving.as_ref()?;
@@ -183,14 +160,13 @@ fn finished(catalog: &Catalog, status: &peer::PartitionStatus) -> Option<(Partit
     let all: BTreeSet<u64> = placement.all().map(|(_, replica)| replica.0).collect();
     let newest = status.wanted.iter().copied().eq(target.iter().map(|(_, replica)| replica.0))
         && status.replicas.iter().copied().eq(all);
-    (settled && same && leader && newest)
-        .then(|| (partition, target.iter().map(|(_, replica)| *replica).collect()))
+    (settled && same && leader && newest).then_some(partition)
 }
 
 #[cfg(test)]
 mod tests {
     use caudal_broker_base::ids::TopicId;
-    use caudal_broker_state::{FIRST_LEVEL, NewMember, TopicSpec};
+    use caudal_broker_state::{LEVEL, NewMember, TopicSpec};
     use uuid::Uuid;
 
     use super::*;
@@ -203,7 +179,7 @@ mod tests {
             address: format!("n{number}:7171"),
             peer_address: format!("n{number}:7172"),
             rack: None,
-            level: FIRST_LEVEL,
+            level: LEVEL,
             name: None,
         };
         let nodes = (1..=3).map(NodeId).collect();

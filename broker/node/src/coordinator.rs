@@ -74,8 +74,6 @@ pub(super) struct Coordinator {
     doubts: Option<Index>,
     /// Answers to be sent.
     answers: Vec<(Ticket, Result<GroupReply, Refusal>)>,
-    /// The command level that a request needs and the cluster does not use yet; 0 if there is none.
-    wanted_level: u32,
     transactions: transactions::TransactionWork,
     timeouts: timeouts::Timeouts,
     joining: participant::JoiningOffsets,
@@ -116,7 +114,6 @@ impl Coordinator {
             sessions: Sessions::default(),
             doubts: None,
             answers: Vec::new(),
-            wanted_level: 0,
             transactions: transactions::TransactionWork::default(),
             timeouts: timeouts::Timeouts::default(),
             joining: participant::JoiningOffsets::default(),
@@ -271,39 +268,25 @@ impl Coordinator {
                 Some(answer)
             }
             GroupPlan::Propose(command) => {
-                if let Err(refusal) = self.need_level(command.level(), context.topics) {
-                    self.answers.push((ticket, Err(refusal)));
-                    return None;
-                }
                 if let GroupCommand::Commit(Commit { group, member: Some((member, _)), .. }) = &command {
                     self.sessions.heard(group, member, None, tick);
                 }
-                self.gather(PendingRequest::Change(command, Some(ticket)), ticket);
+                self.gather_change(command, Some(ticket), context.topics);
                 None
             }
         }
     }
 
-    /// Checks that commands of a level may be written. If all brokers support it but the cluster does not use it yet, the
-    /// leader of the control partition is asked to change that, and the client tries again.
-    fn need_level(&mut self, needed: u32, catalog: &Catalog) -> Result<(), Refusal> {
-        if needed <= catalog.level_in_use() {
-            return Ok(());
+    /// Gathers the change of a request, or without a ticket, one that the coordinator itself wants.
+    fn gather_change(&mut self, command: GroupCommand, ticket: Option<Ticket>, catalog: &Catalog) {
+        if !catalog.has_floor() {
+            return self.answers.extend(ticket.map(|ticket| (ticket, Err(Refusal::LevelRises))));
         }
-        catalog.check_level(needed)?;
-        self.wanted_level = self.wanted_level.max(needed);
-        Err(Refusal::LevelRises)
-    }
 
-    /// The level that [`Coordinator::need_level`] waits for; 0 if there is none.
-    pub(super) fn wanted_level(&self) -> u32 {
-        self.wanted_level
-    }
-
-    /// Gathers a change that the coordinator itself wants.
-    fn gather_own(&mut self, command: GroupCommand, catalog: &Catalog) {
-        if self.need_level(command.level(), catalog).is_ok() {
-            self.rounds.gather(PendingRequest::Change(command, None));
+        let pending = PendingRequest::Change(command, ticket);
+        match ticket {
+            Some(ticket) => self.gather(pending, ticket),
+            None => self.rounds.gather(pending),
         }
     }
 
@@ -423,7 +406,7 @@ impl Coordinator {
 
     /// Ends coordinating: requests that are not in the log will never be.
     pub(super) fn end(&mut self, leader: Option<NodeId>) {
-        (self.leads, self.doubts, self.wanted_level) = (Leads::No, None, 0);
+        (self.leads, self.doubts) = (Leads::No, None);
         let (proposed, mut never) = self.rounds.end();
         never.extend(self.take_waiting());
         self.transactions = transactions::TransactionWork::default();
@@ -443,20 +426,17 @@ impl Coordinator {
         self.age_rejection();
         self.timeouts.start(self.groups.transactions(), tick);
         let Leads::Yes(_) = self.leads else { return false };
-        if self.wanted_level <= context.topics.level_in_use() {
-            self.wanted_level = 0;
-        }
         self.tick_transactions(context.topics, tick);
         self.tick_joins(tick);
         self.tick_queues(context.topics, tick);
         for command in self.sessions.expired(tick) {
-            self.gather_own(command, context.topics);
+            self.gather_change(command, None, context.topics);
         }
         if self.rounds.gathered_bytes() < GROUP_GATHERED_BYTES_MAX {
-            let raise = self.groups.capacity_due(self.budgets.group_bytes, context.topics);
+            let raise = self.groups.capacity_due(self.budgets.group_bytes);
             let outdated = self.groups.state_mut().outdated(context, self.budgets.offset_retention_ms);
             for command in raise.into_iter().chain(outdated) {
-                self.gather_own(command, context.topics);
+                self.gather_change(command, None, context.topics);
             }
         }
         self.rounds.is_due()
@@ -497,14 +477,14 @@ impl Coordinator {
 #[cfg(test)]
 mod tests {
     use caudal_broker_base::ids::Offset;
-    use caudal_broker_state::{Command, NewMember, NewOffset};
+    use caudal_broker_state::{BalancerCommand, Command, FLOOR_LEVEL, NewMember, NewOffset};
     use caudal_proto::name::GroupName;
     use uuid::Uuid;
 
     use super::*;
 
     #[test]
-    fn a_change_waits_until_the_cluster_uses_its_level() {
+    fn no_group_changes_below_the_floor() {
         let mut coordinator = Coordinator {
             leads: Leads::Yes(Term(1)),
             ..Coordinator::new(PartitionId::CONTROL, Replicated::default())
@@ -512,30 +492,25 @@ mod tests {
         let (partition, metadata) = (PartitionId::CONTROL, Arc::default());
         let offsets = vec![NewOffset { partition, offset: Offset(1), leader_epoch: -1, metadata }];
         let seek = GroupRequest::Seek { group: GroupName::new("g").unwrap(), offsets, validate_only: false };
-        // Without a broker in the catalog, no level is in use.
-        let mut catalog = Catalog::default();
-        let context = GroupsContext { topics: &catalog, now_ms: 0 };
-        coordinator.ask(7, seek.clone(), &context, 0);
-        assert_eq!(coordinator.answers, [(7, Err(Refusal::LevelRises))]);
-        assert!(coordinator.wanted_level() == 1 && coordinator.rounds.is_empty());
-        coordinator.answers.clear();
-
         let (uuid, address) = (Uuid::from_u128(1), "h:7171".to_owned());
         let member = NewMember {
             uuid,
             address: address.clone(),
             peer_address: address,
             rack: None,
-            level: 1,
+            level: 3,
             name: None,
         };
+        let mut catalog = Catalog::default();
         catalog.apply(Command::Found { members: vec![member] });
-        let context = GroupsContext { topics: &catalog, now_ms: 0 };
-        coordinator.tick(&context, 1);
-        coordinator.ask(8, seek, &context, 1);
-        assert!(coordinator.answers.is_empty() && coordinator.wanted_level() == 0);
-        assert!(!coordinator.rounds.is_empty());
-        let old = Err(Refusal::OldBroker { node: NodeId(1) });
-        assert_eq!(coordinator.need_level(2, &catalog), old);
+        coordinator.ask(7, seek.clone(), &GroupsContext { topics: &catalog, now_ms: 0 }, 0);
+        assert_eq!(coordinator.answers, [(7, Err(Refusal::LevelRises))]);
+        assert!(coordinator.rounds.is_empty());
+        coordinator.answers.clear();
+
+        let raise = BalancerCommand::UseLevelWithout { level: FLOOR_LEVEL, nodes: vec![NodeId(1)] };
+        catalog.apply(Command::Balancer(raise));
+        coordinator.ask(8, seek, &GroupsContext { topics: &catalog, now_ms: 0 }, 1);
+        assert!(coordinator.answers.is_empty() && !coordinator.rounds.is_empty());
     }
 }

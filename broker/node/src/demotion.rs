@@ -49,8 +49,6 @@ pub struct Observation {
     pub node: NodeId,
     /// The other members.
     pub peers: BTreeSet<NodeId>,
-    /// Those of them that are up, and whose release has no probes.
-    pub older_peers: BTreeSet<NodeId>,
     /// Those to which it has no connection, and whose names it cannot look up.
     pub unresolved: BTreeSet<NodeId>,
     pub shards: Vec<Symptoms>,
@@ -94,8 +92,6 @@ pub struct Assessment {
     pub unresolved: BTreeSet<(NodeId, NodeId)>,
     /// The brokers that a rolling restart need not wait for: the link works in both directions, or they are not running.
     pub settled_peers: BTreeSet<NodeId>,
-    /// There is no controller and hardly any disk space, so retention uses settings that may be outdated.
-    pub expires_unconfirmed: bool,
 }
 
 /// Whether a broker has a blocked shard, and the others treat it as crashed.

@@ -33,7 +33,6 @@ mod disk_watch;
 mod election_log;
 mod event;
 mod identity;
-mod levels;
 pub mod limits;
 mod partition;
 mod placement;

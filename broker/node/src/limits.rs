@@ -58,7 +58,7 @@ pub const SECOND_TICKS: u64 = 10;
 /// How long a rejection raises the warning of its budget: longer than the usual interval of health checks.
 pub const BUDGET_REJECTION_TICKS: u64 = 600 * SECOND_TICKS;
 
-/// For this long after its start, a broker announces its address and level with every tick, because requests may wait for them.
+/// For this long after its start, a broker announces its address with every tick, because it is not ready before that.
 pub const EAGER_ANNOUNCEMENT_TICKS: u64 = 5 * SECOND_TICKS;
 
 /// The most bytes of applied entries that a leader keeps in memory for each partition, while a follower lacks them.

@@ -105,8 +105,7 @@ pub const MOVE_BYTES_PER_SECOND_MAX: u64 = 1 << 40;
 /// [`BATCH_BYTES_CEILING`] fits three times.
 pub const PEER_FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// One frame of bulk traffic, which includes the snapshots of coordinators. Below format level 4 they fit into
-/// [`PEER_FRAME_BYTES_MAX`], which is all that older releases accept.
+/// One frame of bulk traffic, which includes the snapshots of coordinators.
 pub const PEER_BULK_FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// One frame of votes, heartbeats, answers and statuses.

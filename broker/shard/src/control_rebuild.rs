@@ -272,8 +272,8 @@ fn catalog_of<'a>(
     };
     let mut catalog = restored;
     for entry in entries.filter(|entry| entry.kind == Kind::Command) {
-        let command = match Command::decode(&entry.payload) {
-            Ok(command) => command,
+        let (command, level) = match Command::decode_with_level(&entry.payload) {
+            Ok(decoded) => decoded,
             Err(CommandError::Level { .. } | CommandError::UnknownKind) => return None,
             Err(_) => continue,
         };
@@ -283,7 +283,7 @@ fn catalog_of<'a>(
             _ => Catalog::alone(own.clone()),
         });
         // The command that activated this one's level may be lost.
-        catalog.apply(Command::UseLevel(command.level()));
+        catalog.apply(Command::UseLevel(level));
         catalog.apply(command);
     }
     Some(catalog.unwrap_or_else(|| Catalog::alone(own)))

@@ -175,7 +175,7 @@ impl ClusterQuestions {
         };
         match answer {
             Ok(Reply::RegisterNode(known)) if known.replica <= lost => {
-                later("the cluster has only just registered this broker's release", String::new())
+                later("the cluster has only just updated this broker's entry", String::new())
             }
             Ok(Reply::RegisterNode(known)) => {
                 let contacts = views.catalog();

@@ -159,7 +159,6 @@ mod tests {
         };
         let own = crate::node::Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()).entry();
         let mut catalog = Catalog::alone(own);
-        drop(catalog.apply(Command::UseLevel(crate::state::ACCESS_LEVEL)));
         assert!(!is_secured(catalog.snapshot()));
         let (name, (salt_key, change)) = ("ann".to_owned(), Default::default());
         let create = AccessChange::CreateUser { name: name.clone(), id: UserId(1), salt_key, change };

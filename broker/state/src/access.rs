@@ -20,7 +20,6 @@ use caudal_broker_base::rights::{Operation, ResourceType, Right, UserId};
 pub use self::keys::{KeyKind, UserKey};
 pub use self::rules::{EVERY, Rule, Rules};
 pub use self::user::{Credential, NewCredential, Password, Quota, SubjectKind, User, UserChange};
-use crate::level::{ACCESS_LEVEL, USER_KEYS_LEVEL};
 use crate::limits::{ACCESS_NAME_BYTES_MAX, RULES_MAX, RULES_PER_REQUEST_MAX, USERS_MAX};
 
 /// The topic of the audit trail.
@@ -57,18 +56,6 @@ pub enum AccessChange {
     AlterRules { remove: Vec<Rule>, add: Vec<Rule> },
     AddKey { name: String, key: UserKey },
     RevokeKey { name: String, id: String },
-}
-
-impl AccessChange {
-    pub(super) fn level(&self) -> u32 {
-        match self {
-            AccessChange::AddKey { .. } | AccessChange::RevokeKey { .. } => USER_KEYS_LEVEL,
-            AccessChange::CreateUser { .. }
-            | AccessChange::AlterUser { .. }
-            | AccessChange::DeleteUser { .. }
-            | AccessChange::AlterRules { .. } => ACCESS_LEVEL,
-        }
-    }
 }
 
 /// What a change has done.

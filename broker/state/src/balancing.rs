@@ -104,7 +104,7 @@ pub struct Target {
     pub rate: Option<u64>,
 }
 
-/// The commands of [`BALANCER_LEVEL`](crate::BALANCER_LEVEL).
+/// The commands of the balancer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BalancerCommand {
     /// Replaces the targets of partitions, even during a move. Those that have become invalid are skipped.
@@ -122,7 +122,7 @@ pub enum BalancerCommand {
     /// A replaced broker has returned with its data.
     Reinstate(NodeId),
     Throttle(ThrottleChange),
-    /// Activates a level that these dead brokers do not support.
+    /// Activates a level that these brokers have not announced.
     UseLevelWithout {
         level: u32,
         nodes: Vec<NodeId>,
@@ -145,8 +145,6 @@ pub enum BalancerRequest {
         to: Vec<NodeId>,
     },
     CancelRemoval(NodeId),
-    /// Activates the level of the balancer, although these brokers are down and may not support it.
-    UseLevelWithout(Vec<NodeId>),
     Throttle(ThrottleChange),
     /// Starts no balancing move for a minute, while a client carries out a plan of its own. This is not replicated.
     Hold,

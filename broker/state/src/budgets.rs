@@ -1,9 +1,8 @@
 //! The settings that size replicated state. Only a leader reads them, so brokers whose settings differ still apply each
 //! command identically. See `docs/internals/adr/0036-shared-budgets.md`.
 
-use crate::level::BUDGETS_LEVEL;
+use crate::IdLimits;
 use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX, PRODUCERS_PER_BROKER_DEFAULT};
-use crate::{Catalog, IdLimits};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budgets {
@@ -44,16 +43,5 @@ impl Default for Budgets {
             transactional_ids: IdLimits::default(),
             producer_ids: PRODUCERS_PER_BROKER_DEFAULT,
         }
-    }
-}
-
-impl Budgets {
-    /// The sizes that apply at the cluster's format level. While the capacities are fixed, an eighth of each is the reserve.
-    pub fn effective(mut self, catalog: &Catalog) -> Budgets {
-        if catalog.level_in_use() < BUDGETS_LEVEL {
-            self.group_bytes = self.group_bytes.min(GROUPS_BYTES_MAX / 8 * 7);
-            self.annotation_bytes = self.annotation_bytes.min(ANNOTATIONS_BYTES_MAX / 8 * 7);
-        }
-        self
     }
 }

@@ -47,6 +47,7 @@ mod private_store;
 mod rebuild;
 mod recover;
 mod remote;
+mod replay;
 mod schemas;
 mod snapshot;
 mod survivors;

@@ -119,7 +119,7 @@ mod tests {
     use caudal_proto::name::GroupName;
 
     use super::*;
-    use crate::{Command, FIRST_LEVEL, GroupState, GroupSummary, NewMember, TopicSpec, TopicValues};
+    use crate::{Command, GroupState, GroupSummary, LEVEL, NewMember, TopicSpec, TopicValues};
 
     fn group(protocol_type: &str, metadata: Bytes, assignment: Bytes) -> GroupDescription {
         let summary = GroupSummary {
@@ -174,7 +174,7 @@ mod tests {
             TopicSpec { id, name: "t".into(), partitions, values: TopicValues::default(), pinned: false };
         let (uuid, address) = (uuid::Uuid::from_u128(1), String::new());
         let peer_address = address.clone();
-        let member = NewMember { uuid, address, peer_address, rack: None, level: FIRST_LEVEL, name: None };
+        let member = NewMember { uuid, address, peer_address, rack: None, level: LEVEL, name: None };
         catalog.apply(Command::Found { members: vec![member] });
         catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
         assert!(catalog.topic("t").is_some());

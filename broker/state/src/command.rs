@@ -8,14 +8,11 @@ use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
 use super::access::AccessChange;
 use super::balancing::BalancerCommand;
 use super::catalog::AnnotationChange;
-use super::level::{
-    ANNOTATIONS_LEVEL, BALANCER_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL,
-    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL, SCHEMAS_LEVEL, TIERING_LEVEL,
-};
+use super::level::LEVEL;
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
 use super::remote::RemoteCommand;
-use super::topic_config::{self, ConfigValue, Values};
+use super::topic_config::{ConfigValue, Values};
 
 #[cfg(test)]
 mod tests;
@@ -142,69 +139,7 @@ pub enum CommandError {
     Field { field: &'static str },
 }
 
-impl TopicSpec {
-    /// The lowest level that supports all of it.
-    pub fn level(&self) -> u32 {
-        level_of(self.values.iter())
-            .max(topic_config::sizes_level(|key| self.values.get(key)))
-            .max(if self.pinned { BALANCER_LEVEL } else { FIRST_LEVEL })
-            .max(if self.id == TopicId::SCHEMAS { SCHEMAS_LEVEL } else { FIRST_LEVEL })
-    }
-}
-
-impl Alteration {
-    /// The lowest level that supports all of it.
-    pub fn level(&self) -> u32 {
-        let sizes =
-            topic_config::sizes_level(|key| self.values.iter().find(|(name, _)| name == key)?.1.as_ref());
-        level_of(self.values.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)))).max(sizes)
-    }
-}
-
-fn level_of<'a>(values: impl Iterator<Item = (&'a String, &'a ConfigValue)>) -> u32 {
-    values.map(|(key, value)| topic_config::level(key, &value.value)).max().unwrap_or(FIRST_LEVEL)
-}
-
 impl Command {
-    /// The lowest level that supports the command and all its fields.
-    pub fn level(&self) -> u32 {
-        match self {
-            Command::CreateTopics { topics, .. } => {
-                topics.iter().map(TopicSpec::level).max().unwrap_or(FIRST_LEVEL)
-            }
-            Command::AlterTopics { topics } => {
-                topics.iter().map(Alteration::level).max().unwrap_or(FIRST_LEVEL)
-            }
-            Command::RaiseSchemaIdFloor(_) => SCHEMAS_LEVEL,
-            // An older release would ignore it.
-            Command::Replace { partition, .. } if *partition == PartitionId::CONTROL => {
-                CONTROL_REPLACED_LEVEL
-            }
-            Command::Balancer(_) | Command::AddPartitions(Growth { pinned: true, .. }) => BALANCER_LEVEL,
-            // An older release would ignore the condition.
-            Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
-            Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,
-            Command::Remote(_) => TIERING_LEVEL,
-            Command::Access(change) => change.level(),
-            Command::Annotate(change) if change.limit.is_some() => BUDGETS_LEVEL,
-            Command::Annotate(_) => ANNOTATIONS_LEVEL,
-            Command::DeleteTopics { .. }
-            | Command::AddPartitions(_)
-            | Command::InitProducer
-            | Command::Found { .. }
-            | Command::RegisterNode(_)
-            | Command::StartMove { .. }
-            | Command::FinishMove { .. }
-            | Command::CancelMove { .. }
-            | Command::Drain { .. }
-            | Command::RemoveNode { .. }
-            | Command::Forget { .. }
-            | Command::Replace { .. }
-            | Command::Recover(_)
-            | Command::UseLevel(_) => FIRST_LEVEL,
-        }
-    }
-
     /// The encoded command: the payload of an entry.
     pub fn encode(&self) -> Bytes {
         wire::encode(self)
@@ -212,6 +147,11 @@ impl Command {
 
     /// Decodes a command. Errors: see [`CommandError`].
     pub fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
+        wire::decode(bytes).map(|(command, _)| command)
+    }
+
+    /// Decodes a command, with the level that was in use, at least, when it was written. Errors: see [`CommandError`].
+    pub fn decode_with_level(bytes: &[u8]) -> Result<(Command, u32), CommandError> {
         wire::decode(bytes)
     }
 }

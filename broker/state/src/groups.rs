@@ -27,7 +27,6 @@ use caudal_broker_queues::Queues;
 use caudal_proto::name::GroupName;
 
 use super::catalog::Catalog;
-use super::level::FIRST_LEVEL;
 use super::transactions::{TransactionEvent, Transactions};
 
 mod apply;
@@ -76,8 +75,6 @@ pub use subscription::{Resolution, ResolvedTopic, TopicShape};
 #[derive(Debug, Clone, Default)]
 pub struct Groups {
     groups: BTreeMap<GroupName, Group>,
-    /// The highest level of an applied round; 0 counts as the first level.
-    level: u32,
     /// The highest epoch of a deleted group: new groups begin above it, so that no epoch occurs twice for the same group name.
     past_epoch: i32,
     /// An upper limit for the size of the snapshot.
@@ -94,8 +91,7 @@ pub struct Groups {
 
 impl PartialEq for Groups {
     fn eq(&self, other: &Groups) -> bool {
-        (&self.groups, self.level(), self.past_epoch, self.bytes)
-            == (&other.groups, other.level(), other.past_epoch, other.bytes)
+        (&self.groups, self.past_epoch, self.bytes) == (&other.groups, other.past_epoch, other.bytes)
             && (&self.pending, &self.transactions) == (&other.pending, &other.transactions)
             && self.raised_capacity == other.raised_capacity
             && self.queues == other.queues
@@ -141,11 +137,6 @@ pub struct GroupsApplied {
 impl Groups {
     pub fn transactions(&self) -> &Transactions {
         &self.transactions
-    }
-
-    /// The lowest level that supports the whole state.
-    fn level(&self) -> u32 {
-        self.level.max(FIRST_LEVEL)
     }
 
     /// Errors: there is no such group.

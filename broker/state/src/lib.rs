@@ -69,12 +69,7 @@ pub use groups::{
     GroupsError, Joining, MemberDescription, MemberUpdate, MemberView, Membership, NewOffset, Resolution,
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
-pub use level::{
-    ACCESS_LEVEL, ANNOTATIONS_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, FAIR_QUEUES_LEVEL, FIRST_LEVEL,
-    GROWTH_CHECKED_LEVEL, KINESIS_EPOCHS_LEVEL, LARGE_BATCHES_LEVEL, LEVEL, MOVE_RATE_LEVEL,
-    PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL, SCHEMAS_LEVEL, TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL,
-    USER_KEYS_LEVEL,
-};
+pub use level::{FLOOR_LEVEL, LEVEL};
 pub use member::{Member, NewMember};
 pub use producer_ids::random_producer_id;
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

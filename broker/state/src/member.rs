@@ -41,7 +41,7 @@ impl Member {
         self.removing || self.replaced_by.is_some()
     }
 
-    /// Whether its address and level are known. A founder announces them a moment after the cluster is created.
+    /// Whether its address is known. A founder announces it a moment after the cluster is created.
     pub fn has_announced(&self) -> bool {
         !self.address.is_empty()
     }

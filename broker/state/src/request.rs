@@ -96,6 +96,8 @@ pub enum Request {
     RaiseSchemaIdFloor(i32),
     /// Activates a format level.
     UseLevel(u32),
+    /// Activates [`FLOOR_LEVEL`](crate::FLOOR_LEVEL), without the brokers that do not support it.
+    RaiseFloor,
 }
 
 impl Request {
@@ -121,7 +123,8 @@ impl Request {
             | Request::CancelMove { .. }
             | Request::Drain { .. }
             | Request::RemoveNode { .. }
-            | Request::UseLevel(_) => false,
+            | Request::UseLevel(_)
+            | Request::RaiseFloor => false,
         }
     }
 }
@@ -220,24 +223,6 @@ pub enum Plan {
         /// The known part of the answer, which completes the reply of `apply`.
         answered: Answered,
     },
-}
-
-impl Plan {
-    /// Whether a topic of the request was rejected only because a founder has not announced its level yet.
-    pub fn awaits_level(&self) -> bool {
-        fn any<T>(results: &[(String, Result<T, Refusal>)]) -> bool {
-            results.iter().any(|(_, result)| matches!(result, Err(Refusal::LevelRises)))
-        }
-        let known = match self {
-            Plan::Answer(reply) => Some(reply),
-            Plan::Propose { answered, .. } => answered.results.as_ref(),
-        };
-        match known {
-            Some(Reply::CreateTopics(results)) => any(results),
-            Some(Reply::AlterTopics(results)) => any(results),
-            _ => false,
-        }
-    }
 }
 
 /// The part of an answer that is known before the command is applied: refusals, and items that need no change.

@@ -12,7 +12,6 @@ use caudal_broker_log::compaction::CompactionConfig;
 use caudal_proto::batch::Codec;
 
 use super::topic_defaults::TopicDefaults;
-use crate::level::{FIRST_LEVEL, LARGE_BATCHES_LEVEL};
 use crate::limits::{BATCH_BYTES_CEILING, BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 
 mod keys;
@@ -22,7 +21,7 @@ pub(super) mod tiering;
 pub(super) mod validation;
 
 pub use keys::{Accepts, Effect, IMPORT_SOURCE, KEYS, TopicKey};
-pub(super) use keys::{CLEANUP_POLICY, FOLLOWER_THROTTLED, LEADER_THROTTLED, MEMORY_SYNC, level};
+pub(super) use keys::{CLEANUP_POLICY, FOLLOWER_THROTTLED, LEADER_THROTTLED, MEMORY_SYNC};
 pub use tiering::Tiering;
 use validation::Validation;
 
@@ -216,7 +215,7 @@ impl TopicConfig {
         Ok(config)
     }
 
-    /// The largest `max.message.bytes` that is allowed with a `segment.bytes` below [`LARGE_BATCHES_LEVEL`].
+    /// The `max.message.bytes` above which a batch is large for a segment: about an eighth of it.
     pub fn message_bytes_limit(segment_bytes: u64) -> u64 {
         segment_bytes / 8 + keys::EIGHTH_SLACK_BYTES
     }
@@ -231,31 +230,6 @@ impl TopicConfig {
     pub fn takes_newest(&self, timestamp_ms: i64, latest_ms: i64) -> bool {
         self.append_time || timestamp_ms <= latest_ms.saturating_add(self.timestamp_after_ms)
     }
-}
-
-/// The settings that older releases check against each other.
-pub(super) const SIZES: [&str; 2] = ["segment.bytes", keys::MAX_MESSAGE_BYTES];
-
-/// The level that [`SIZES`] need together, if `get` returns both.
-pub(super) fn sizes_level<'a>(get: impl Fn(&str) -> Option<&'a ConfigValue>) -> u32 {
-    match SIZES.map(|key| get(key)?.value.parse::<u64>().ok()) {
-        [Some(segment), Some(message)] if message > TopicConfig::message_bytes_limit(segment) => {
-            LARGE_BATCHES_LEVEL
-        }
-        _ => FIRST_LEVEL,
-    }
-}
-
-/// Rejects what older releases reject: two concurrent changes may each be valid for them, but not together.
-pub(super) fn check_sizes(config: &TopicConfig, level_in_use: u32) -> Result<(), Refusal> {
-    let limit = TopicConfig::message_bytes_limit(config.segment_bytes);
-    if level_in_use >= LARGE_BATCHES_LEVEL || config.max_message_bytes as u64 <= limit {
-        return Ok(());
-    }
-    let why = format!(
-        "more than an eighth of segment.bytes needs format level {LARGE_BATCHES_LEVEL}; run `caudal cluster upgrade`"
-    );
-    Err(invalid(keys::MAX_MESSAGE_BYTES, &config.max_message_bytes.to_string(), why))
 }
 
 /// Checks `min.insync.replicas` against the number of replicas: a majority acknowledges, and more can never be required.

@@ -127,17 +127,13 @@ async fn consumers_of_a_grown_stream_resume_at_their_checkpoints() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_streams_that_begin_at_level_4_have_epochs_in_their_sequence_numbers() {
+async fn an_old_stream_keeps_its_form_of_sequence_numbers_through_a_restore() {
     super::upgrade("kinesis", async |site: &mut Site, stage: &str, saved: &Value| {
         let digits = |receipt: &Value| receipt["SequenceNumber"].as_str().unwrap().len();
         let (old, new) = (Stream::new(site, stage), Stream::new(site, &format!("{stage}-new")));
-        // The first stage has the level of the release, and the second follows the upgrade below.
-        let level = site.json("cluster info")["format_level"].take();
         new.call("CreateStream", json!({}));
-        assert_eq!(digits(&new.put("a", "a1")), if level == 3 { 32 } else { 51 });
-        assert_eq!(site.json("cluster info")["format_level"], level);
+        assert_eq!(digits(&new.put("a", "a1")), 51);
 
-        site.ok("cluster upgrade --yes");
         let backup = site.broker.data().with_file_name(format!("backup-{stage}"));
         site.ok(format!("backup create {} --topic {}", backup.display(), old.name));
         old.call("DeleteStream", json!({"EnforceConsumerDeletion": true}));

@@ -247,7 +247,7 @@ fn without_a_controller_expiry_waits_until_the_disk_is_nearly_full() {
         assert!(sim.has(owner, 0) && sim.write(owner, 10));
         sim.are_disks_nearly_full = true;
         sim.until("the record expires", 2, |sim| !sim.has(owner, 0));
-        assert!(sim.assessment(owner).expires_unconfirmed && sim.ever_withdrawn.is_empty());
+        assert!(sim.assessment(owner).verdict.waives_confirmation && sim.ever_withdrawn.is_empty());
     }
 }
 
@@ -275,17 +275,7 @@ fn retention_works_and_nobody_withdraws_when_all_disks_are_full() {
     assert!((0..100).any(|_| !sim.write(leader, 60_000)), "the disks fill up");
     sim.are_disks_full = true;
     sim.until("the records expire", 35, |sim| !sim.has(leader, 0));
-    assert!(!sim.assessment(leader).expires_unconfirmed && sim.ever_withdrawn.is_empty());
-}
-
-#[test]
-fn retention_works_under_a_controller_of_an_older_release() {
-    let (mut sim, owner) = with_single_replica(&[RETENTION]);
-    let [controller] = sim.roles();
-    sim.downgrade(controller);
-    assert!(sim.write(owner, 10));
-    sim.until("the record expires", 16, |sim| !sim.has(owner, 0));
-    assert!(sim.ever_withdrawn.is_empty());
+    assert!(!sim.assessment(leader).verdict.waives_confirmation && sim.ever_withdrawn.is_empty());
 }
 
 #[test]

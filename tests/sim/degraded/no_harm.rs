@@ -195,16 +195,3 @@ fn a_starved_broker_names_its_cause() {
     sim.until("its symptom ends", 15, |sim| sim.assessment(1).own.is_recovering);
     assert_eq!(sim.assessment(1).own.cause(), DemotionCause::Starved);
 }
-
-#[test]
-fn the_newer_end_of_a_link_to_an_older_release_withdraws() {
-    let mut sim = Simulation::new(SEED, 3, &[]);
-    let [controller, older] = sim.roles();
-    sim.downgrade(older);
-    sim.run(7);
-    assert!(sim.ever_withdrawn.is_empty());
-    sim.start_clients();
-    sim.inject(Fault::Cut(controller, older));
-    assert_eq!(sim.find_stall(4), None);
-    assert_eq!(sim.withdrawn(), [controller]);
-}

@@ -83,12 +83,10 @@ fn the_gate_waits_for_a_link_whose_other_end_withdraws() {
 }
 
 #[test]
-fn the_gate_waits_for_neither_a_dead_broker_nor_the_probes_of_an_older_release() {
-    for prepare in [Simulation::kill, Simulation::downgrade] {
-        let mut sim = Simulation::new(SEED, 3, &[]);
-        prepare(&mut sim, 2);
-        sim.kill(1);
-        sim.start(1);
-        sim.until("the gate opens", 8, |sim| sim.passes_gate(1));
-    }
+fn the_gate_does_not_wait_for_a_dead_broker() {
+    let mut sim = Simulation::new(SEED, 3, &[]);
+    sim.kill(2);
+    sim.kill(1);
+    sim.start(1);
+    sim.until("the gate opens", 8, |sim| sim.passes_gate(1));
 }

@@ -37,8 +37,6 @@ pub(super) struct Simulation {
     pub(super) may_withdraw: bool,
     pub(super) are_disks_nearly_full: bool,
     pub(super) are_disks_full: bool,
-    /// The broker whose release has neither probes nor confirmations.
-    older: Option<usize>,
     pub(super) ever_withdrawn: BTreeSet<usize>,
     leaders: BTreeMap<PartitionId, Option<usize>>,
 }
@@ -62,7 +60,6 @@ impl Simulation {
             may_withdraw: true,
             are_disks_nearly_full: false,
             are_disks_full: false,
-            older: None,
             ever_withdrawn: BTreeSet::new(),
             leaders: BTreeMap::new(),
         };
@@ -125,14 +122,6 @@ impl Simulation {
         world.start(at);
         world.hosts[at].time = None;
         self.processes[at] = Process::new(at, world.hosts.len(), world.now.mono_ms, &mut world.rng);
-    }
-
-    /// From now on the broker behaves like release 0.5.0.
-    pub(super) fn downgrade(&mut self, at: usize) {
-        self.older = Some(at);
-        self.connections.intercepts = Box::new(move |to, message| to == at && message.confirmation.is_some());
-        let verdict = Verdict { waives_confirmation: true, ..Verdict::default() };
-        self.processes[at].tell_shards(|| Input::Verdict(Box::new(verdict.clone())));
     }
 
     pub(super) fn run(&mut self, seconds: u64) {
@@ -221,11 +210,7 @@ impl Simulation {
         let hosts = &self.cluster.world.hosts;
         let process = &mut self.processes[at];
         process.detect_failures(now_ms);
-        if self.older == Some(at) {
-            return;
-        }
         let given = Observation {
-            older_peers: self.older.filter(|older| process.is_up(*older)).map(node).into_iter().collect(),
             is_disk_full: self.are_disks_full,
             is_disk_nearly_full: self.are_disks_nearly_full,
             may_withdraw: self.may_withdraw,
@@ -241,7 +226,7 @@ impl Simulation {
             self.ever_withdrawn.insert(at);
         }
         let is_cut = |to| self.faults.iter().any(|it| it.cuts(at, to, at) || it.cuts(to, at, at));
-        process.probe(now_ms, |to| hosts[to].broker.is_some() && self.older != Some(to) && !is_cut(to));
+        process.probe(now_ms, |to| hosts[to].broker.is_some() && !is_cut(to));
     }
 
     fn tick(&mut self, at: usize) {

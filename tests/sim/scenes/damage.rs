@@ -8,6 +8,7 @@ mod last_copies;
 mod leaders;
 mod losses;
 mod missing_segments;
+mod old_peers;
 mod recoveries;
 mod repairs;
 mod scene;

@@ -2,22 +2,15 @@
 
 use super::*;
 use crate::agreement::catalog;
-use caudal_broker::node::Input;
-use caudal_broker::state::{FIRST_LEVEL, LEVEL};
+use caudal_broker::state::LEVEL;
 
 /// A level that no release knows: nothing of it is written here.
 const NEXT: u32 = LEVEL + 1;
 
 impl World {
-    /// A coordinator says that it needs a level; the one in use a while later.
-    fn level_after_somebody_needs(&mut self, level: u32) -> u32 {
-        let statuses = vec![peer::PartitionStatus { level, ..Default::default() }];
-        for at in 0..self.hosts.len() {
-            let statuses = statuses.clone();
-            self.tell(at, &|| {
-                ShardInput::Machine(Input::Statuses { from: node(0), statuses: statuses.clone() })
-            });
-        }
+    /// Asks for a level, as `caudal cluster upgrade` does. Returns the one in use a while later.
+    fn level_after_upgrade(&mut self, level: u32) -> u32 {
+        self.ask_control(Waiting::Scene, Request::UseLevel(level));
         self.pulses(10);
         catalog(&self.hosts).expect("the control partition has a leader").level_in_use()
     }
@@ -38,13 +31,13 @@ fn a_level_is_used_when_every_broker_knows_it_and_then_no_older_release_takes_pa
     let mut world = three(false);
     world.install(0, NEXT);
     world.install(1, NEXT);
-    assert_eq!(world.level_after_somebody_needs(NEXT), LEVEL, "broker 2 does not know it");
+    assert_eq!(world.level_after_upgrade(NEXT), LEVEL, "broker 2 does not know it");
     world.install(2, NEXT);
     assert_eq!(catalog(&world.hosts).expect("a leader").level(), NEXT);
     world.install(2, LEVEL);
     world.install(2, NEXT);
     assert!(world.wrong.is_empty(), "there was a way back: {:?}", world.wrong);
-    assert_eq!(world.level_after_somebody_needs(NEXT), NEXT);
+    assert_eq!(world.level_after_upgrade(NEXT), NEXT);
     assert_eq!(world.agreement.disagreement(&world.hosts), None);
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
 
@@ -56,21 +49,4 @@ fn a_level_is_used_when_every_broker_knows_it_and_then_no_older_release_takes_pa
     let known = catalog(&world.hosts).expect("a leader");
     assert_eq!((known.level(), known.level_in_use()), (NEXT, NEXT), "its word does not count");
     assert!(world.is_acknowledged(partition_id(0)), "the others go on");
-}
-
-#[test]
-fn a_memory_topic_is_not_paced_while_a_broker_runs_the_first_release() {
-    let mut world = World::new(7, 3);
-    world.memory = true;
-    world.hosts[2].identity.as_mut().expect("a founder").level = FIRST_LEVEL;
-    world.found();
-    world.network.faulty = false;
-    world.install(2, LEVEL);
-    let known = catalog(&world.hosts).expect("a leader");
-    assert_eq!(known.level_in_use(), FIRST_LEVEL);
-    assert!(receipt(&written_everywhere(&mut world, Acks::All)).is_some());
-    assert_eq!(world.shown(), (0, 0), "readers wait for the sync, also after the upgrade");
-    world.alter("memory.sync", "paced");
-    assert!(receipt(&written_everywhere(&mut world, Acks::All)).is_some());
-    assert_eq!(world.shown(), (1, 2));
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::node::Call;
 use caudal_broker::node::balancer::Disk;
-use caudal_broker::state::{BalancerMode, LEVEL, Request};
+use caudal_broker::state::{BalancerMode, Request};
 
 use super::cluster::{Cluster, Layout, SECOND, partition};
 use super::disks::GIB;
@@ -72,18 +72,11 @@ fn any_sequence_of_faults_and_requests_converges() {
 
 /// The cluster of a seed at the end of its faults.
 fn disturbed(seed: u64) -> Cluster {
-    let is_upgraded = seed % 8 == 7;
     let (brokers, racks) = (3 + seed as usize % 5, [0, 2, 3][seed as usize / 5 % 3]);
-    let mut cluster =
-        Cluster::new(Layout { seed, brokers, racks, level: if is_upgraded { 3 } else { LEVEL } });
+    let mut cluster = Cluster::new(Layout { seed, brokers, racks });
     cluster.create_topic(PARTITIONS as i32, if brokers >= 5 && seed.is_multiple_of(13) { 5 } else { 3 });
     cluster.load.interval = 2 * SECOND;
     cluster.sizes = (0..PARTITIONS).map(|_| cluster.pick(&[0, GIB, 5 * GIB, 10 * GIB])).collect();
-    if is_upgraded {
-        cluster.disturb(EVENTS / 2);
-        cluster.rolling_restart();
-        cluster.activate_level();
-    }
     cluster.request(&set_mode(BalancerMode::Full));
     if seed % 4 == 1 {
         // The faults then meet balancing moves.

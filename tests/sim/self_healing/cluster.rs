@@ -32,13 +32,11 @@ pub(super) struct Layout {
     pub(super) brokers: usize,
     /// Hosts are assigned to this many racks in turn; 0 for no racks.
     pub(super) racks: usize,
-    /// The format level of the release that is installed on new volumes.
-    pub(super) level: u32,
 }
 
 impl Layout {
     pub(super) fn of(brokers: usize) -> Layout {
-        Layout { seed: 1, brokers, racks: 0, level: LEVEL }
+        Layout { seed: 1, brokers, racks: 0 }
     }
 }
 
@@ -102,11 +100,7 @@ impl Cluster {
 
     fn identity(&self, at: usize, founders: usize) -> Identity {
         let rack = at.checked_rem(self.layout.racks).map(|rack| format!("rack-{rack}"));
-        Identity {
-            rack,
-            level: self.layout.level,
-            ..identity(at, node(at), ReplicaId(at as u64 + 1), founders)
-        }
+        Identity { rack, level: LEVEL, ..identity(at, node(at), ReplicaId(at as u64 + 1), founders) }
     }
 
     fn empty_volume(&mut self, at: usize) -> Volume {

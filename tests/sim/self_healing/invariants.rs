@@ -17,7 +17,7 @@ pub(super) struct Observed {
     /// The newest Raft configuration that a replica of each partition has applied.
     pub(super) voters: BTreeMap<PartitionId, (Voters, Index)>,
     pub(super) deleted: BTreeSet<ReplicaId>,
-    /// Nodes whose hosts have joined again with another volume, at level 4 or later.
+    /// Nodes whose hosts have joined again with another volume.
     pub(super) replaced: BTreeSet<NodeId>,
     /// The lowest replication factor of each partition for which the operator has requested a different one.
     pub(super) requested_factors: BTreeMap<PartitionId, usize>,
@@ -92,19 +92,17 @@ impl Cluster {
     fn observe_members(&mut self, before: &Catalog, catalog: &Catalog) {
         self.note(members(catalog));
         self.links.have_changed = true;
-        for new in catalog.members().filter(|it| it.id >= before.next_node() && catalog.has_balancer()) {
+        for new in catalog.members().filter(|it| it.id >= before.next_node()) {
             let predecessors =
                 catalog.members().filter(|it| it.id < new.id && it.peer_address == new.peer_address);
             self.observed.replaced.extend(predecessors.map(|it| it.id));
         }
-        // A broker exits when it has been removed, and is rejected if it cannot read the level in use.
+        // A broker exits when it has been removed.
         for at in 0..self.hosts.len() {
             let host = &self.hosts[at];
             let is_removed =
                 host.node().is_some_and(|it| it < catalog.next_node() && catalog.member(it).is_none());
-            if host.power != Power::Dead
-                && (is_removed || host.volume.identity.level < catalog.level_in_use())
-            {
+            if host.power != Power::Dead && is_removed {
                 self.kill(at);
             }
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use caudal_broker::ids::NodeId;
 use caudal_broker::node::Reply;
 use caudal_broker::refusal::Refusal;
-use caudal_broker::state::{self, BalancerChange, BalancerMode, BalancerRequest, LEVEL, NewTopic, Request};
+use caudal_broker::state::{self, BalancerChange, BalancerMode, BalancerRequest, NewTopic, Request};
 
 use super::cluster::{Cluster, SECOND, TOPIC, partition};
 use super::host::Power;
@@ -123,32 +123,14 @@ impl Cluster {
         self.until("the records are acknowledged", 30, |it| it.load.acknowledged() == partitions as usize);
     }
 
-    /// Restarts each host that is not dead with the current release.
+    /// Restarts each host that is not dead.
     pub(super) fn rolling_restart(&mut self) {
-        self.layout.level = LEVEL;
         for at in 0..self.hosts.len() {
             if self.hosts[at].power != Power::Dead {
-                self.hosts[at].volume.identity.level = LEVEL;
                 self.restart_after(at, 2);
                 self.run(5);
             }
         }
-        self.until("the brokers announce their level", 60, |it| {
-            it.catalog.members().all(|member| member.level == LEVEL || !it.running.contains_key(&member.id))
-        });
-    }
-
-    /// Activates level 4 without the brokers that are down, as a blocked `caudal cluster remove` does.
-    pub(super) fn activate_level(&mut self) {
-        // The wait of a minute can happen twice: a draining controller hands over to the broker that gets the dead one's vote.
-        for _ in 0..15 {
-            let older = self.catalog.members().filter(|it| it.level < LEVEL).map(|it| it.id).collect();
-            if self.try_request(&Request::Balancer(BalancerRequest::UseLevelWithout(older))).is_ok() {
-                return;
-            }
-            self.run(10);
-        }
-        self.fail("level 4 cannot be activated");
     }
 
     /// The sorted nodes on which a partition of the topic is, or to which it is moving.

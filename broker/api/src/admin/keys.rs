@@ -4,10 +4,10 @@ use aws_lc_rs::signature::RsaParameters;
 use aws_lc_rs::{digest, rsa};
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
-use caudal_broker_state::{AccessChange, KeyKind, USER_KEYS_LEVEL, User, UserKey};
+use caudal_broker_state::{AccessChange, KeyKind, User, UserKey};
 use caudal_proto::{methods, v1};
 
-use super::users::{check_change, decide};
+use super::users::{check, decide};
 use crate::RequestContext;
 use crate::access::secret_keys::secret_access_key;
 use crate::errors::{Failed, invalid, mismatched_reply};
@@ -35,8 +35,7 @@ impl RequestContext {
         &self,
         request: v1::CreateUserKeyRequest,
     ) -> Result<v1::CreateUserKeyResponse, Failed> {
-        let allowed = check_change(self).await?;
-        self.require_level(USER_KEYS_LEVEL).await?;
+        let allowed = check(self)?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER_KEY, &request).await?
         {
             return Ok(response);
@@ -82,8 +81,7 @@ impl RequestContext {
         &self,
         request: v1::RevokeUserKeyRequest,
     ) -> Result<v1::RevokeUserKeyResponse, Failed> {
-        let allowed = check_change(self).await?;
-        self.require_level(USER_KEYS_LEVEL).await?;
+        let allowed = check(self)?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::REVOKE_USER_KEY, &request).await?
         {
             return Ok(response);

@@ -6,7 +6,6 @@ mod keys;
 mod leaders;
 mod queues;
 mod rules;
-mod segment_fit;
 mod topics;
 mod users;
 

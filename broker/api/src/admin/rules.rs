@@ -19,7 +19,7 @@ impl RequestContext {
         &self,
         request: v1::AlterRulesRequest,
     ) -> Result<v1::AlterRulesResponse, Failed> {
-        let allowed = users::check_change(self).await?;
+        let allowed = users::check(self)?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::ALTER_RULES, &request).await? {
             return Ok(response);
         }

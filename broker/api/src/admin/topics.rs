@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
-    ConfigChange, CreatedTopic, DeletedTopic, GROWTH_CHECKED_LEVEL, NewPartitions, NewTopic,
-    PLACEMENT_CHOSEN_LEVEL, Reply, Request as ControlRequest, TopicAlteration, TopicValues,
-    resolve_topic_values,
+    ConfigChange, CreatedTopic, DeletedTopic, NewPartitions, NewTopic, Reply, Request as ControlRequest,
+    TopicAlteration, TopicValues, resolve_topic_values,
 };
 use caudal_proto::{methods, v1};
 
-use super::{leaders, segment_fit};
+use super::leaders;
 use crate::cluster::control;
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
@@ -28,8 +27,7 @@ impl RequestContext {
     ///
     /// # Errors
     /// A setting is unknown or invalid.
-    pub fn new_topic_values(&self, mut topic: v1::NewTopic) -> Result<TopicValues, Refusal> {
-        segment_fit::creation(&mut topic, &self.about.topic_defaults, self.views.catalog().level_in_use());
+    pub fn new_topic_values(&self, topic: v1::NewTopic) -> Result<TopicValues, Refusal> {
         resolve_topic_values(&topic.configs.into_iter().collect(), &self.about.topic_defaults)
     }
 
@@ -39,17 +37,10 @@ impl RequestContext {
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
     pub fn create_topics(
         &self,
-        mut request: v1::CreateTopicsRequest,
+        request: v1::CreateTopicsRequest,
     ) -> Boxed<'_, Result<v1::CreateTopicsResponse, Failed>> {
         Box::pin(async move {
             check_topics(request.topics.len())?;
-            for topic in &mut request.topics {
-                segment_fit::creation(topic, &self.about.topic_defaults, self.views.catalog().level_in_use());
-            }
-            if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
-                // An older leader would ignore the placements.
-                self.require_level(PLACEMENT_CHOSEN_LEVEL).await?;
-            }
             let mut call = methods::CREATE_TOPICS.call(request.clone());
             call.is_repeatable |= request.if_not_exists;
             if let Some(response) = self.forward_call(PartitionId::CONTROL, call).await? {
@@ -135,20 +126,10 @@ impl RequestContext {
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
     pub fn alter_topics(
         &self,
-        mut request: v1::AlterTopicsRequest,
+        request: v1::AlterTopicsRequest,
     ) -> Boxed<'_, Result<v1::AlterTopicsResponse, Failed>> {
         Box::pin(async move {
             check_topics(request.topics.len())?;
-            for change in &mut request.topics {
-                if let Some(topic) = self.views.topic_by_name(&change.name) {
-                    segment_fit::alteration(
-                        change,
-                        &topic.values,
-                        &self.about.topic_defaults,
-                        self.views.catalog().level_in_use(),
-                    );
-                }
-            }
             if let Some(response) =
                 self.forward(PartitionId::CONTROL, methods::ALTER_TOPICS, &request).await?
             {
@@ -193,13 +174,6 @@ impl RequestContext {
         request: v1::AddPartitionsRequest,
     ) -> Boxed<'_, Result<v1::AddPartitionsResponse, Failed>> {
         Box::pin(async move {
-            if request.from.is_some() {
-                // An older leader would ignore it.
-                self.require_level(GROWTH_CHECKED_LEVEL).await?;
-            }
-            if !request.placements.is_empty() {
-                self.require_level(PLACEMENT_CHOSEN_LEVEL).await?;
-            }
             if let Some(response) =
                 self.forward(PartitionId::CONTROL, methods::ADD_PARTITIONS, &request).await?
             {

@@ -8,8 +8,8 @@ use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::net::tls::Mode;
 use caudal_broker_state::{
-    ACCESS_LEVEL, Access, AccessChange, AccessChanged, Credential, NewCredential, Quota, Reply, Request,
-    SaltKey, SubjectKind, User, UserChange,
+    Access, AccessChange, AccessChanged, Credential, NewCredential, Quota, Reply, Request, SaltKey,
+    SubjectKind, User, UserChange,
 };
 use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
@@ -64,7 +64,7 @@ impl RequestContext {
         &self,
         mut request: v1::CreateUserRequest,
     ) -> Result<v1::CreateUserResponse, Failed> {
-        let allowed = check_change(self).await?;
+        let allowed = check(self)?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER, &request).await? {
             return Ok(response);
@@ -87,7 +87,7 @@ impl RequestContext {
         &self,
         mut request: v1::AlterUserRequest,
     ) -> Result<v1::AlterUserResponse, Failed> {
-        let allowed = check_change(self).await?;
+        let allowed = check(self)?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::ALTER_USER, &request).await? {
             return Ok(response);
@@ -103,7 +103,7 @@ impl RequestContext {
         &self,
         request: v1::DeleteUserRequest,
     ) -> Result<v1::DeleteUserResponse, Failed> {
-        let allowed = check_change(self).await?;
+        let allowed = check(self)?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::DELETE_USER, &request).await? {
             return Ok(response);
         }
@@ -136,17 +136,11 @@ impl RequestContext {
     }
 }
 
-fn check(context: &RequestContext) -> Result<Allowed, Refusal> {
+pub(super) fn check(context: &RequestContext) -> Result<Allowed, Refusal> {
     match context.security.mode {
         Mode::Open => Err(AccessRefusal::SecurityDisabled.into()),
         Mode::Optional | Mode::Required => context.on_cluster(),
     }
-}
-
-/// As [`RequestContext::users_and_acls`] for a change, which every broker must understand.
-pub(super) async fn check_change(context: &RequestContext) -> Result<Allowed, Refusal> {
-    let allowed = check(context)?;
-    context.require_level(ACCESS_LEVEL).await.map(|()| allowed)
 }
 
 /// Commits a change, and waits for the brokers that are up: what a client does next meets it on each of them.

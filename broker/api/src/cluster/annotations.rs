@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
-use caudal_broker_state::{ANNOTATIONS_LEVEL, AnnotationChange, Annotations, Reply, Request};
+use caudal_broker_state::{AnnotationChange, Annotations, Reply, Request};
 use caudal_proto::{methods, v1};
 
 use super::control;
@@ -46,7 +46,6 @@ impl RequestContext {
         Box::pin(async move {
             let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
             let allowed = context.on_topic(&request.name)?;
-            context.require_level(ANNOTATIONS_LEVEL).await?;
             let mut call = methods::ANNOTATE_TOPIC.call(request.clone());
             // A repeated comparison would fail because of its own change.
             call.is_repeatable = request.expected.is_empty();

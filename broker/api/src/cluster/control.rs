@@ -17,9 +17,6 @@ use crate::limits::ACCESS_APPLIED_WAIT_MS;
 /// The pause before a broker is asked again whether it has applied a change.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
-/// If the request needs a newer command level than the cluster uses, the cluster begins to use that level, and the request is
-/// sent again.
-///
 /// # Errors
 /// The request is refused as a whole.
 pub(crate) async fn decide(
@@ -28,7 +25,7 @@ pub(crate) async fn decide(
     asked: Request,
 ) -> Result<Reply, Refusal> {
     let deciding = context.audited(|context| async move {
-        let reply = context.call_controller(allowed, &asked).await?;
+        let reply = context.shards.with(allowed).control(asked.clone()).await?;
         Ok((changes(&asked, &reply), reply))
     });
     deciding.await.map_err(of_controller)

@@ -192,7 +192,7 @@ fn partition(
     });
     let target: Vec<i32> = placement.moving.iter().flatten().map(|(node, _)| node.0).collect();
     let move_reason = if target.is_empty() { "" } else { reason_name(placement.reason) };
-    // For the clients of earlier releases, any `moving_to` makes the cluster unhealthy.
+    // Any `moving_to` makes the cluster unhealthy, and balancing must not.
     let (moving_to, balancing_to) =
         if placement.reason.is_balancing() { (Vec::new(), target) } else { (target, Vec::new()) };
     let pin = match placement.pin {

@@ -124,7 +124,7 @@ async fn everywhere(
     let broker = context.as_broker();
     let (replicas, silent_node_ids) = query_replicas(&broker, topic, id).await;
     let Some(log_start) = replicas.iter().map(|replica| replica.log_start).min() else {
-        let why = "none of its replicas responds: start their brokers, or upgrade those that run release 0.7.0 or earlier";
+        let why = "none of its replicas responds: start their brokers";
         return Err(invalid("partition", why).into());
     };
 

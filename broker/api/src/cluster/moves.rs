@@ -3,9 +3,7 @@
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::{
-    BALANCER_LEVEL, BalancerRequest, MOVE_RATE_LEVEL, Reply, Request as ControlRequest,
-};
+use caudal_broker_state::{BalancerRequest, Reply, Request as ControlRequest};
 use caudal_proto::{methods, v1};
 
 use super::control;
@@ -30,11 +28,8 @@ impl RequestContext {
     /// # Errors
     /// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
     pub async fn move_partition(&self, request: v1::MovePartitionRequest) -> Result<(), Failed> {
-        if request.bytes_per_second.is_some() {
-            if request.reassign {
-                return Err(invalid("bytes_per_second", "it cannot be combined with reassign").into());
-            }
-            self.require_level(MOVE_RATE_LEVEL).await?;
+        if request.reassign && request.bytes_per_second.is_some() {
+            return Err(invalid("bytes_per_second", "it cannot be combined with reassign").into());
         }
         if self.forward(PartitionId::CONTROL, methods::MOVE_PARTITION, &request).await?.is_some() {
             return Ok(());
@@ -48,7 +43,7 @@ impl RequestContext {
             reassign,
         } = request;
         let to = to.into_iter().map(NodeId).collect();
-        if reassign && self.views.catalog().level() >= BALANCER_LEVEL {
+        if reassign {
             self.change_balancer(BalancerRequest::Reassign { topic, partition, to }, validate_only).await?;
             return Ok(());
         }

@@ -9,7 +9,7 @@ use caudal_proto::{methods, v1};
 
 use super::balancer::waits;
 use crate::RequestContext;
-use crate::errors::{Failed, Refusal};
+use crate::errors::Refusal;
 use crate::limits::{PROBLEMS_TOLD_MAX, USAGE_WAIT_MS};
 
 impl RequestContext {
@@ -91,7 +91,6 @@ async fn elsewhere(context: &RequestContext) -> v1::ListProblemsResponse {
                 found.warnings.extend(response.warnings);
                 found.pending.extend(response.pending);
             }
-            Err(Failed::Here(Refusal::OldBroker { .. })) => {}
             Err(failed) => found.problems.push(v1::Problem {
                 node_id: node.0,
                 kind: "no-answer".to_owned(),

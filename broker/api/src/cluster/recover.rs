@@ -95,7 +95,6 @@ async fn unreadable_on(
 ) -> Option<Vec<OffsetRange>> {
     let mut ranges = describe_on(context, node, topic, partition).await?.damaged;
     let losses = super::losses::query_replica(&context.as_broker(), node, topic, partition).await;
-    // Release 0.7.0 does not have this method, and gives up nothing for a recovery.
     ranges.extend(losses.map(|losses| losses.lost).unwrap_or_default());
     Some(OffsetRange::merge(&from_wire(&ranges)))
 }

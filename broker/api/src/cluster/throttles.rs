@@ -1,7 +1,7 @@
 //! Reads and changes the rates of Kafka's replication throttles.
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
-use caudal_broker_state::{BALANCER_LEVEL, BalancerRequest, Reply, Request, Throttle, ThrottleChange};
+use caudal_broker_state::{BalancerRequest, Reply, Request, Throttle, ThrottleChange};
 use caudal_proto::{methods, v1};
 
 use super::control;
@@ -18,7 +18,7 @@ impl RequestContext {
     /// Changes the rates, and waits until the live brokers have them.
     ///
     /// # Errors
-    /// There is no such broker, a broker runs an older release, or there is no controller at the moment.
+    /// There is no such broker, or there is no controller at the moment.
     pub async fn throttle_moves(&self, request: v1::ThrottleMovesRequest) -> Result<(), Failed> {
         let allowed = self.check(Right::cluster(Operation::AlterConfigs))?;
         let change = ThrottleChange {
@@ -26,11 +26,6 @@ impl RequestContext {
             leader: request.leader_bytes_per_second,
             follower: request.follower_bytes_per_second,
         };
-        if !change.sets_rate() && !self.views.catalog().has_balancer() {
-            // There is nothing to remove, and the controller may not know this method.
-            return Ok(());
-        }
-        self.require_level(BALANCER_LEVEL).await?;
         if self.forward(PartitionId::CONTROL, methods::THROTTLE_MOVES, &request).await?.is_none() {
             match control::decide(self, allowed, Request::Balancer(BalancerRequest::Throttle(change))).await?
             {

@@ -39,7 +39,7 @@ impl Failed {
         }
     }
 
-    /// See [`of_controller`]. A controller of an older release sends only the message of a partition.
+    /// See [`of_controller`]. Another broker may send the message of a partition.
     pub(crate) fn of_controller(self) -> Failed {
         match self {
             Failed::Here(refusal) => of_controller(refusal).into(),

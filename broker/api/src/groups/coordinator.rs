@@ -46,11 +46,11 @@ impl RequestContext {
             Some(change) => {
                 let change = [format!("{change} group {:?}", group.as_str())];
                 Box::pin(self.audited(|context| async move {
-                    Ok((change, context.call_coordinator(allowed, home, request).await?))
+                    Ok((change, context.shards.with(allowed).group(home, request).await?))
                 }))
                 .await
             }
-            None => self.call_coordinator(allowed, home, request).await,
+            None => self.shards.with(allowed).group(home, request).await,
         };
         let mut reply = reply.map_err(|refusal| locate::addressed(&self.views, refusal))?;
         if reads_offsets && let GroupReply::Offsets(offsets) = &mut reply {

@@ -77,7 +77,6 @@ async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Fa
         Some(response) => response,
         None => context.fetch_offsets(&asked).await?,
     };
-    // A coordinator of release 0.2.0 returns negative offsets too.
     let known = told.offsets.iter().filter(|one| one.offset >= 0).filter_map(|one| {
         let topic = TopicId::from_slice(&one.topic_id).filter(|id| context.shows_topic_id(*id))?;
         Some((PartitionId { topic, partition: one.partition }, one.offset))

@@ -168,7 +168,7 @@ impl RequestContext {
         // Before the commit, because the mover may see a rejection before this task does.
         let replaced = self.areas.queues.reasons.take_from(&mut request);
         let mut response =
-            match self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await {
+            match self.shards.with(allowed).group(home, GroupRequest::Queue(Box::new(request))).await {
                 Ok(GroupReply::Queue(response)) => response,
                 other => {
                     self.areas.queues.reasons.undo_all(replaced);

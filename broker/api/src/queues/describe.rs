@@ -7,7 +7,6 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
     Action, Counts, Definition, Holder, Partition, Progress, Request, Status, Totals,
 };
-use caudal_broker_state::QUEUES_LEVEL;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
 use tokio::task::JoinSet;
@@ -118,9 +117,6 @@ impl RequestContext {
 
     /// The coordinator partitions that this broker leads and that may have queues.
     pub(crate) fn local_homes(&self) -> Vec<i32> {
-        if self.views.catalog().level_in_use() < QUEUES_LEVEL {
-            return Vec::new();
-        }
         let all = coordinators::partitions(&self.views).into_iter();
         all.filter(|home| self.views.leader(*home).0 == self.views.node())
             .map(|home| home.partition)

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_node::Import;
 use caudal_broker_registry::{Change, Decision, View};
-use caudal_broker_state::SCHEMAS_LEVEL;
 use caudal_proto::rpc::{Call, Method};
 use caudal_proto::v1::coordinate_schemas_request::Action;
 use caudal_proto::{methods, v1};
@@ -77,7 +76,6 @@ impl RequestContext {
             let Some(change) = change else { return Ok(response) };
             if !self.has_schemas() {
                 self.views.catalog().check_schemas_name()?;
-                self.require_level(SCHEMAS_LEVEL).await?;
                 self.call_registry(PartitionId::CONTROL, Action::Create(true)).await?;
                 continue;
             }

@@ -6,7 +6,6 @@ mod access;
 mod audit_topic;
 mod dead_letters;
 mod forward;
-mod levels;
 mod outages;
 mod schema_export;
 mod schema_follower;
@@ -33,7 +32,6 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
         tasks.spawn(webhooks::watch(context.clone()));
-        tasks.spawn(levels::report_activations(context.clone()));
         tasks.spawn(schema_follower::run(context.as_broker()));
         tasks.spawn(schema_export::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));

@@ -7,7 +7,6 @@ use std::time::Duration;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::usage::SharedBudget;
 use caudal_broker_registry::State;
-use caudal_broker_state::SCHEMAS_LEVEL;
 use caudal_proto::v1::coordinate_schemas_request::Action;
 use tokio::time::timeout;
 
@@ -82,11 +81,6 @@ async fn catch_up(context: &RequestContext) -> Result<Snapshot, Refusal> {
 
 /// This broker's catalog may be behind, so the controller must confirm it.
 async fn is_absent(context: &RequestContext) -> Result<bool, Refusal> {
-    let has_old_broker =
-        matches!(context.views.catalog().check_level(SCHEMAS_LEVEL), Err(Refusal::OldBroker { .. }));
-    if has_old_broker && context.views.topics_are_known() {
-        return Ok(true);
-    }
     let mut changes = context.views.changes();
     let created = async { while !context.has_schemas() && changes.changed().await.is_ok() {} };
     tokio::select! {

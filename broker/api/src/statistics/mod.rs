@@ -9,7 +9,6 @@ pub(crate) mod sampler;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_runtime::health::remote_health;
-use caudal_broker_state::Member;
 use caudal_proto::methods;
 use caudal_proto::v1::{self, Measure};
 
@@ -19,10 +18,6 @@ use crate::errors::invalid;
 
 const RATES: [Measure; 4] =
     [Measure::ProducedRecords, Measure::ProducedBytes, Measure::FetchedRecords, Measure::FetchedBytes];
-
-/// Brokers below this command level are of a release without `GetStatistics`. They would record the unknown method in the audit
-/// trail, as the user's attempt to alter the cluster.
-const FIRST_LEVEL_WITH_STATISTICS: u32 = 3;
 
 impl RequestContext {
     /// The statistics that the caller may describe, whatever the listener has said that the request needs. A topic or group that
@@ -45,11 +40,8 @@ impl RequestContext {
             return Ok(merge(local::collect(&context, request).await?, Vec::new()));
         }
         let share = v1::GetStatisticsRequest { own: true, ..request.clone() };
-        let reports = |member: &Member| member.level >= FIRST_LEVEL_WITH_STATISTICS;
-        let others = context.query_others(methods::GET_STATISTICS, &share, reports);
-        let (mut others, own) = tokio::join!(others, local::collect(&context, request));
-        let old = self.brokers().into_iter().filter(|member| !reports(member) && member.id.0 != self.node());
-        others.extend(old.map(|Member { id, .. }| (id, Err(Refusal::OldBroker { node: id }.into()))));
+        let others = context.query_others(methods::GET_STATISTICS, &share, |_| true);
+        let (others, own) = tokio::join!(others, local::collect(&context, request));
         let others = others.into_iter().map(|(node, response)| {
             response.unwrap_or_else(|failed| v1::GetStatisticsResponse {
                 missing: vec![v1::MissingBroker { node_id: node.0, reason: self.why_missing(node, &failed) }],

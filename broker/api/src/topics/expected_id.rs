@@ -14,7 +14,7 @@ impl RequestContext {
     /// carries the change out checks it.
     ///
     /// # Errors
-    /// The topic has another id already. This check is for brokers of release 0.2.0, which do not make their own.
+    /// The topic has another id already.
     pub fn with_topic_id(&self, name: &str, id: &[u8]) -> Result<RequestContext, Refusal> {
         let id = TopicId::from_slice(id).ok_or_else(|| invalid("topic_id", "an id must be 16 bytes long"))?;
         let mut context = self.clone();

@@ -10,8 +10,8 @@ mod missing;
 
 pub use caudal_broker_base::ids::{PartitionId, TopicId};
 pub use caudal_broker_state::{
-    Accepts, ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KINESIS_EPOCHS_LEVEL, MoveReason,
-    PartitionPlacement, Pin, TOPIC_KEYS, Topic, TopicDefaults, TopicKey, TopicValues, Validation,
+    Accepts, ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, MoveReason, PartitionPlacement, Pin,
+    TOPIC_KEYS, Topic, TopicDefaults, TopicKey, TopicValues, Validation,
 };
 
 pub use self::locate::{named as topic_ref, partition as partition_id, topic_id as topic_id_bytes};

@@ -8,8 +8,8 @@ use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{
-    Commit, CommittedOffset, GroupReply, GroupRequest, OffsetCommit, Producer, TRANSACTIONS_LEVEL,
-    TransactionReply, TransactionRequest,
+    Commit, CommittedOffset, GroupReply, GroupRequest, OffsetCommit, Producer, TransactionReply,
+    TransactionRequest,
 };
 use caudal_proto::name::GroupName;
 
@@ -47,11 +47,6 @@ pub struct StableOffsets {
 }
 
 impl RequestContext {
-    /// Whether every broker supports transactions.
-    pub fn supports_transactions(&self) -> bool {
-        self.views.catalog().level() >= TRANSACTIONS_LEVEL
-    }
-
     /// The broker's steady clock, for the order of connections.
     pub fn steady_micros(&self) -> u64 {
         self.clock.micros()
@@ -70,7 +65,7 @@ impl RequestContext {
     /// producer aborts its transaction and gets its next epoch.
     ///
     /// # Errors
-    /// See [`TransactionRefusal`]; `OldBroker`, `LevelRises`.
+    /// See [`TransactionRefusal`].
     pub async fn init_transactions(
         &self,
         id: &str,
@@ -198,7 +193,7 @@ impl RequestContext {
         request: TransactionRequest,
     ) -> Result<TransactionReply, Refusal> {
         let home = self.coordinator_partition(name)?;
-        match self.call_coordinator(allowed, home, GroupRequest::Transaction(request)).await {
+        match self.shards.with(allowed).group(home, GroupRequest::Transaction(request)).await {
             Ok(GroupReply::Transaction(reply)) => Ok(reply),
             Ok(_) => Err(mismatched_reply()),
             Err(refusal) => Err(locate::addressed(&self.views, refusal)),

@@ -200,7 +200,7 @@ async fn versions(kafka: &Kafka, header: &RequestHeader, request: Request) -> Re
         kafka.client.says(name, version);
         kafka.note_software(name);
     }
-    transactions::feature::add(told(ErrorCode::NONE), header.version, kafka.context.supports_transactions())
+    transactions::feature::add(told(ErrorCode::NONE), header.version)
 }
 
 /// The table as an answer.

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use caudal_broker_api::errors::{Refusal, shown};
 use caudal_broker_api::limits::{RELAY_MS, RELAY_PAUSE_MS};
-use caudal_broker_api::topics::{
-    IMPORT_SOURCE, KINESIS_EPOCHS_LEVEL, Topic, TopicId, topic_id_bytes, topic_ref,
-};
+use caudal_broker_api::topics::{IMPORT_SOURCE, Topic, TopicId, topic_id_bytes, topic_ref};
 use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -112,11 +110,7 @@ impl Streams {
                     return Ok(stream);
                 }
                 match timeout(self.time_left(), Box::pin(self.update(id))).await {
-                    Ok(Err(error))
-                        if error.kind != Kind::InternalFailure
-                            || error.reason == v1::Reason::OldBroker
-                            || !self.pause().await =>
-                    {
+                    Ok(Err(error)) if error.kind != Kind::InternalFailure || !self.pause().await => {
                         return Err(error);
                     }
                     Ok(_) => {}
@@ -171,8 +165,7 @@ impl Streams {
         let epoch = new_epoch(id, clock.now().wall_ms);
         let generations = match Stream::stored(&topic) {
             None => {
-                let has_epochs =
-                    self.context.active_format_level() >= KINESIS_EPOCHS_LEVEL && !is_imported(&topic);
+                let has_epochs = !is_imported(&topic);
                 Generations::new(id.to_string(), has_epochs.then_some(epoch), partitions, clock.now().wall_ms)
             }
             Some(stream) if stream.is_current() => return Ok(()),

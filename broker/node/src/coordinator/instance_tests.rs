@@ -17,11 +17,16 @@ fn run(sets: Vec<Vec<GroupRequest>>) -> Coordinator {
         ..Coordinator::new(PartitionId::CONTROL, Replicated::default())
     };
     let (uuid, address) = (Uuid::from_u128(1), String::new());
-    let member =
-        NewMember { uuid, address: address.clone(), peer_address: address, rack: None, level: 2, name: None };
+    let member = NewMember {
+        uuid,
+        address: address.clone(),
+        peer_address: address,
+        rack: None,
+        level: caudal_broker_state::LEVEL,
+        name: None,
+    };
     let mut catalog = Catalog::default();
     catalog.apply(Command::Found { members: vec![member] });
-    catalog.apply(Command::UseLevel(2));
     let context = GroupsContext { topics: &catalog, now_ms: 0 };
     let (mut ticket, mut index) = (0, 0);
     for set in sets {

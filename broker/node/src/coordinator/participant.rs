@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_base::refusal::TransactionRefusal;
-use caudal_broker_state::{
-    Catalog, GroupReply, OffsetCommit, TRANSACTIONS_LEVEL, TransactionCommand, TransactionReply,
-};
+use caudal_broker_state::{Catalog, GroupReply, OffsetCommit, TransactionCommand, TransactionReply};
 use caudal_proto::peer::{self, TransactionKind};
 
 use super::Coordinator;
@@ -33,16 +31,9 @@ impl JoiningOffsets {
 }
 
 impl Coordinator {
-    pub(super) fn join_for_offsets(
-        &mut self,
-        ticket: Ticket,
-        offsets: Box<OffsetCommit>,
-        catalog: &Catalog,
-        tick: u64,
-    ) {
-        let checked = self.groups.check_new_offsets(&offsets.commit.offsets).map_err(Into::into);
-        if let Err(refusal) = checked.and_then(|()| self.need_level(TRANSACTIONS_LEVEL, catalog)) {
-            return self.answers.push((ticket, Err(refusal)));
+    pub(super) fn join_for_offsets(&mut self, ticket: Ticket, offsets: Box<OffsetCommit>, tick: u64) {
+        if let Err(refusal) = self.groups.check_new_offsets(&offsets.commit.offsets) {
+            return self.answers.push((ticket, Err(refusal.into())));
         }
         if offsets.commit.offsets.is_empty() {
             return self.answers.push((ticket, Ok(GroupReply::Transaction(TransactionReply::Done))));

@@ -8,7 +8,7 @@ use caudal_broker_queues::limits::CLOCK_STEP_MS;
 use caudal_broker_queues::{
     Action, Command, Demand, Exchange, Isolation, Lease, Request, Response, Supply, Suspects,
 };
-use caudal_broker_state::{Catalog, FAIR_QUEUES_LEVEL, GroupCommand, GroupReply, GroupRequest};
+use caudal_broker_state::{Catalog, GroupCommand, GroupReply, GroupRequest};
 
 use super::Coordinator;
 use super::rounds::PendingRequest;
@@ -166,12 +166,8 @@ impl Coordinator {
         self.groups.queues().budgets()
     }
 
-    fn queue_command(&self, mut request: Request, catalog: &Catalog, tick: u64) -> GroupCommand {
-        let (queues, has_level) = (self.groups.queues(), catalog.level_in_use() >= FAIR_QUEUES_LEVEL);
-        if !has_level {
-            queues.add_delays(&mut request);
-        }
-        let enables_fairness = has_level && !queues.is_fair();
+    fn queue_command(&self, request: Request, tick: u64) -> GroupCommand {
+        let enables_fairness = !self.groups.queues().is_fair();
         GroupCommand::Queue(Box::new(Command {
             clock_ms: self.queues.clock_ms(tick),
             request,
@@ -200,11 +196,7 @@ impl Coordinator {
             }
         }
         self.queues.proposed.insert(ticket, (request.queue.clone(), receiver));
-        let command = self.queue_command(request, catalog, tick);
-        match self.need_level(command.level(), catalog) {
-            Ok(()) => self.gather(PendingRequest::Change(command, Some(ticket)), ticket),
-            Err(refusal) => self.answers.push((ticket, Err(refusal))),
-        }
+        self.gather_change(self.queue_command(request, tick), Some(ticket), catalog);
     }
 
     /// Ends the wait of a request for a lease. Returns whether it was waiting.
@@ -319,7 +311,7 @@ impl Coordinator {
         let due = due.filter(|(queue, _)| !self.queues.advancing.contains_key(*queue));
         for request in due.map(|(queue, _)| Request::new(queue, Action::Advance(()))).collect::<Vec<_>>() {
             self.queues.advancing.insert(request.queue.clone(), tick + EXPIRY_RETRY_TICKS);
-            self.gather_own(self.queue_command(request, catalog, tick), catalog);
+            self.gather_change(self.queue_command(request, tick), None, catalog);
         }
     }
 }

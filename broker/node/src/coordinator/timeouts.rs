@@ -64,7 +64,7 @@ impl Timeouts {
     }
 
     /// The commands that a leader has to propose at this tick.
-    pub(super) fn due(&mut self, tick: u64, replicates_age: bool) -> Vec<TransactionCommand> {
+    pub(super) fn due(&mut self, tick: u64) -> Vec<TransactionCommand> {
         let mut commands = Vec::new();
         for (id, timer) in &mut self.open {
             let (_, number) = timer.transaction;
@@ -72,7 +72,7 @@ impl Timeouts {
                 // The entry may be rejected, for example on a full disk.
                 timer.expire_at = tick + TRANSACTION_HOLD_TICKS;
                 commands.push(TransactionCommand::Expire { id: Arc::clone(id), number });
-            } else if replicates_age && (timer.age_at..timer.deadline).contains(&tick) {
+            } else if (timer.age_at..timer.deadline).contains(&tick) {
                 timer.age_at = tick + age_step(timer.timeout_ticks);
                 // The first tick may have come at once.
                 let ticks = timer.timeout_ticks.saturating_sub(timer.deadline - tick + 1);

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_state::{
-    Catalog, GroupCommand, GroupReply, Producer, TRANSACTION_LIMITS_LEVEL, TransactionCommand,
-    TransactionEvent, TransactionReply, TransactionRequest, TransactionState,
+    Catalog, GroupCommand, GroupReply, Producer, TransactionCommand, TransactionEvent, TransactionReply,
+    TransactionRequest, TransactionState,
 };
 use caudal_proto::batch::Marker;
 use caudal_proto::peer::{self, TransactionKind};
 
 use super::Coordinator;
-use super::rounds::PendingRequest;
 use crate::event::Ticket;
 use crate::limits::{TRANSACTION_HOLD_TICKS, TRANSACTION_REPEAT_TICKS, TRANSACTION_REQUESTS_HELD_MAX};
 use crate::transaction_messages::{about_marker, join_response, message, producer_of};
@@ -81,8 +80,7 @@ impl Coordinator {
         let result = match request {
             TransactionRequest::Init { id, timeout_ms, current } => {
                 let home = catalog.coordinator_partition(&id).map_or(0, |home| home.partition);
-                let limits = (catalog.level_in_use() >= TRANSACTION_LIMITS_LEVEL)
-                    .then_some(self.budgets.transactional_ids);
+                let limits = Some(self.budgets.transactional_ids);
                 Ok(Err(TransactionCommand::Init { id, timeout_ms, current, home, limits }))
             }
             TransactionRequest::Add { id, producer, participants, accepted_micros } => {
@@ -103,7 +101,7 @@ impl Coordinator {
                 Ok(Ok(TransactionReply::Listed(self.groups.transactions().list().collect())))
             }
             TransactionRequest::CommitOffsets(offsets) => {
-                return self.join_for_offsets(ticket, offsets, catalog, tick);
+                return self.join_for_offsets(ticket, offsets, tick);
             }
             TransactionRequest::StableOffsets { .. } => Ok(Ok(TransactionReply::Done)),
         };
@@ -171,12 +169,7 @@ impl Coordinator {
         if let Some(ending) = ending.filter(|ending| ending.held.len() < TRANSACTION_REQUESTS_HELD_MAX) {
             return ending.held.push((tick, Held::Command(command, ticket)));
         }
-        let command = GroupCommand::Transaction(Box::new(command));
-        let Some(ticket) = ticket else { return self.gather_own(command, catalog) };
-        match self.need_level(command.level(), catalog) {
-            Ok(()) => self.gather(PendingRequest::Change(command, Some(ticket)), ticket),
-            Err(refusal) => self.answers.push((ticket, Err(refusal))),
-        }
+        self.gather_change(GroupCommand::Transaction(Box::new(command)), ticket, catalog);
     }
 
     /// Returns the reply of a command, unless it has to wait: a new producer reads what its predecessor has committed.
@@ -290,7 +283,7 @@ impl Coordinator {
             );
             confirmed.extend(ending.unconfirmed.is_empty().then(|| Arc::clone(id)));
         }
-        let due = self.timeouts.due(tick, catalog.level_in_use() >= TRANSACTION_LIMITS_LEVEL);
+        let due = self.timeouts.due(tick);
         due.into_iter().for_each(|command| self.submit(command, None, catalog, tick));
         confirmed.iter().for_each(|id| self.complete(id, catalog, tick));
     }

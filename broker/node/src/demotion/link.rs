@@ -28,8 +28,8 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn hear(&mut self, now_ms: u64, report: Option<HealthReport>) {
-        if self.is_silent(now_ms) || report.is_none() {
-            // Large probes get their full time after an outage, and an older release receives none.
+        if self.is_silent(now_ms) {
+            // Large probes get their full time after an outage.
             self.large_probe_ms = now_ms;
         }
         self.heard_ms = Some(now_ms);

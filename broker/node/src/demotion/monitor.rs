@@ -73,9 +73,6 @@ impl Monitor {
             self.links.entry(*node).or_default().excuse_overload(is_overloaded);
         }
         combine_slow_probes(&mut self.links, self.history.now_ms);
-        for node in &observed.older_peers {
-            self.hear(*node, None);
-        }
 
         let assessment = self.history.assess(observed, &self.links);
         self.report = Some(self.build_report(observed));
@@ -140,17 +137,13 @@ impl History {
             never_withdraws: !observed.may_withdraw,
         };
 
-        // Deletions wait for the controller, unless it cannot confirm them, or waiting would fill the disk.
+        // Deletions wait for the controller, unless waiting would fill the disk.
         if observed.controller.or(view.controller()).is_some() {
             self.controller_ms = self.now_ms;
         }
-        let expires_unconfirmed = (observed.is_disk_nearly_full || observed.is_disk_full)
+        let waives_confirmation = (observed.is_disk_nearly_full || observed.is_disk_full)
             && self.now_ms - self.controller_ms >= NO_CONTROLLER_MS
             && !self.staleness.is_behind();
-        let has_older_controller =
-            observed.controller.is_some_and(|node| observed.older_peers.contains(&node));
-        let waives_confirmation =
-            expires_unconfirmed || (has_older_controller && !self.staleness.is_behind());
 
         let settled_peers = self.settled_peers(observed, &view, links);
         let unresolved = view.unresolved(&observed.unresolved);
@@ -163,15 +156,7 @@ impl History {
             waives_confirmation,
             is_disk_full: observed.is_disk_full,
         };
-        Assessment {
-            verdict,
-            own: self.own,
-            others,
-            links: lasting,
-            unresolved,
-            settled_peers,
-            expires_unconfirmed,
-        }
+        Assessment { verdict, own: self.own, others, links: lasting, unresolved, settled_peers }
     }
 
     fn settled_peers(
@@ -187,8 +172,7 @@ impl History {
             let is_settled = if view.running.contains_key(node) {
                 // A slow link still carries a quorum.
                 let fault = view.faults.get(&ends(observed.node, *node));
-                let is_proven = link.is_proven() || observed.older_peers.contains(node);
-                is_proven && fault.is_none_or(|fault| *fault == LinkFault::Slow)
+                link.is_proven() && fault.is_none_or(|fault| *fault == LinkFault::Slow)
             } else {
                 knows_who_runs
             };

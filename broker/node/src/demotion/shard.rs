@@ -37,7 +37,7 @@ impl ShardDemotion {
         self.verdict.is_withdrawn || self.is_clock_apart || self.disk.is_stalled()
     }
 
-    /// Whether no leader should hand over to a replica here. Every message says so, also to older releases.
+    /// Whether no leader should hand over to a replica here. Every message says so.
     pub(crate) fn is_demoted(&self) -> bool {
         self.gives_up_leadership() || self.disk.is_slow()
     }

@@ -79,7 +79,7 @@ impl Partition {
         let coordinator = self.live_mut()?.coordinator.as_deref_mut()?;
         let none = Arc::default();
         let topics: &Catalog = shard.topics.as_ref().unwrap_or(&none);
-        coordinator.set_budgets(shard.budgets.effective(topics));
+        coordinator.set_budgets(shard.budgets);
         let done = act(coordinator, &GroupsContext { topics, now_ms: now.wall_ms }, shard.ticks);
         coordinator.flush(shard);
         Some(done)
@@ -142,7 +142,7 @@ impl Partition {
         if stood_still {
             coordinator.doubt();
         }
-        coordinator.set_budgets(shard.budgets.effective(topics));
+        coordinator.set_budgets(shard.budgets);
         coordinator.set_catalog_newest(shard.is_caught_up && !shard.has_peers);
         let retention_ms = shard.budgets.offset_retention_ms;
         // Only for how long groups were unused: time that a clock has skipped does not count.

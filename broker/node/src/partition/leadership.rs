@@ -134,7 +134,7 @@ impl Partition {
         }
         let told = live.status(*id, placement, &followers, shard.ticks);
         let is_due = repeats || live.leadership.told.as_ref() != Some(&told);
-        if !(is_due && (shard.has_peers || told.level > 0)) {
+        if !(is_due && shard.has_peers) {
             return None;
         }
         live.leadership.told = Some(told.clone());

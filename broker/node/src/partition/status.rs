@@ -247,7 +247,6 @@ impl OpenReplica {
             placement_epoch: placement.epoch,
             replicas: placement.nodes.keys().map(|replica| replica.0).collect(),
             wanted: placement.voters.iter().map(|replica| replica.0).collect(),
-            level: self.coordinator.as_ref().map_or(0, |coordinator| coordinator.wanted_level()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, Offset};
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_log::{Decision, Kind, RoomFor};
-use caudal_broker_state::{Producer, ProducerFrame, Producers, TRANSACTIONS_LEVEL, is_newer};
+use caudal_broker_state::{Producer, ProducerFrame, Producers, is_newer};
 use caudal_proto::batch::Marker;
 use caudal_proto::peer::{self, TransactionKind};
 
@@ -130,8 +130,8 @@ impl Partition {
             return Ok(Some(batch));
         }
         let live = self.live_mut().ok_or(Refusal::LeaderNotReady)?;
-        // Brokers of older releases would not understand the message.
-        if shard.topics.as_ref().is_none_or(|catalog| catalog.level_in_use() < TRANSACTIONS_LEVEL) {
+        // The catalog says where the coordinator is.
+        if shard.topics.is_none() {
             return Err(TransactionRefusal::CoordinatorUnavailable { id: transaction.id.to_string() }.into());
         }
         if live.producers.open_transactions().len() + live.participation.joining.len()

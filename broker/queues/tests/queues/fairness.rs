@@ -55,20 +55,13 @@ fn retries_do_not_keep_a_queue_from_reading_on() {
 }
 
 #[test]
-fn a_minimum_backoff_of_zero_grows_at_both_levels() {
-    for level in [3, 4] {
-        let mut queue = Scene::at_level(level, Rules { backoff_max_ms: 500, ..rules() }, &[0]);
-        work(&mut queue, 1, |_, _| true);
-        for (deliveries, delay_ms) in (2..).zip([100, 200, 400, 500]) {
-            let settlements = vec![settlement(queue.receives(&[(0, deliveries)]), 0..=0, Outcome::Release)];
-            let mut request =
-                Request::new("jobs", Action::Exchange(Exchange { settlements, ..Exchange::default() }));
-            if level == 3 {
-                queue.queues.add_delays(&mut request);
-            }
-            queue.apply(request.action.unwrap());
-            assert_eq!((queue.wait(delay_ms).ready, queue.wait(CLOCK_STEP_MS).ready), (0, 1));
-        }
+fn a_minimum_backoff_of_zero_grows() {
+    let mut queue = Scene::at_level(4, Rules { backoff_max_ms: 500, ..rules() }, &[0]);
+    work(&mut queue, 1, |_, _| true);
+    for (deliveries, delay_ms) in (2..).zip([100, 200, 400, 500]) {
+        let settlements = vec![settlement(queue.receives(&[(0, deliveries)]), 0..=0, Outcome::Release)];
+        queue.apply(Action::Exchange(Exchange { settlements, ..Exchange::default() }));
+        assert_eq!((queue.wait(delay_ms).ready, queue.wait(CLOCK_STEP_MS).ready), (0, 1));
     }
 }
 

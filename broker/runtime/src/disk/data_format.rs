@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use caudal_broker_log::raise_format;
+use caudal_broker_state::FLOOR_LEVEL;
 use tokio::time::sleep;
 
 use super::journaling::JournalPermit;
@@ -12,7 +13,7 @@ use crate::limits::{SECOND_TICKS, TICK_MS};
 use crate::views::Views;
 
 /// The levels that change the format of the data directory, each with that format.
-const FORMATS: [(u32, u32); 2] = [(3, 2), (4, JOURNAL_FORMAT)];
+const FORMATS: [(u32, u32); 1] = [(FLOOR_LEVEL, JOURNAL_FORMAT)];
 
 /// Every release that accepts this format replays the journal.
 const JOURNAL_FORMAT: u32 = 3;

@@ -79,14 +79,12 @@ fn observe(views: &Views, transport: &Transport, may_withdraw: bool) -> Observat
     let directory = transport.directory();
     let membership = directory.membership();
     let node = membership.node.unwrap_or_default();
-    let peers = || membership.nodes.keys().copied().filter(|peer| *peer != node);
-    let is_older = |peer: &NodeId| views.is_up(*peer) && directory.accepts_probes(*peer) == Some(false);
+    let peers = membership.nodes.keys().copied().filter(|peer| *peer != node);
     let mut unresolved = transport.unreached();
     unresolved.retain(|_, contact| dial::is_unresolved(&contact.address));
     Observation {
         node,
-        peers: peers().collect(),
-        older_peers: peers().filter(is_older).collect(),
+        peers: peers.collect(),
         unresolved: unresolved.into_keys().collect(),
         shards: views.demotion.symptoms(),
         controller: views.reported_leader(PartitionId::CONTROL).0.filter(|node| views.is_up(*node)),

@@ -9,9 +9,6 @@ use parking_lot::Mutex;
 use super::problems::ProblemKind;
 use crate::views::Views;
 
-/// A format level, and the part of a budget's advice that applies only below it.
-const LEVEL_NOTE: (u32, &str) = (4, " (which needs format level 4)");
-
 type Source = Box<dyn Fn(&Views) -> Vec<Usage> + Send>;
 
 /// The budgets outside the shards' state machines, which report theirs in [`ShardStats`].
@@ -45,11 +42,7 @@ pub fn measure(views: &Views, stats: &[ShardStats]) -> Vec<Usage> {
     });
     let nearly_full = fullest.values().filter_map(|usage| Some((usage.budget.name, usage.warning()?)));
     let texts: BTreeMap<_, _> = rejecting.chain(nearly_full).collect();
-    let (level, note) = LEVEL_NOTE;
-    let has_level = views.catalog().level_in_use() >= level;
-    let warnings = texts
-        .into_iter()
-        .map(|(name, text)| (name.to_owned(), if has_level { text.replace(note, "") } else { text }));
+    let warnings = texts.into_iter().map(|(name, text)| (name.to_owned(), text));
     views.problems.replace(ProblemKind::BudgetNearlyFull, warnings.collect());
     fullest.into_values().collect()
 }

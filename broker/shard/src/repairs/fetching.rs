@@ -148,12 +148,9 @@ impl Shard {
         let Some((repair, waits)) = self.repairs.running.get_mut(&partition) else { return };
         let Waits::Entries(fetch) = waits else { return };
         let from = ReplicaId(message.from);
-        let gives_no_reason = message.repair.as_ref().is_some_and(|it| it.lack() == Lack::Unspecified);
-        let is_unknown = gives_no_reason && message.lacks > 0;
-        // Release 0.6.0 gives no reason, and responds only while it takes part in Raft.
-        let of_old_release =
-            peer::RepairResponse { request: fetch.request, intact: true, ..Default::default() };
-        let mut response = message.repair.map_or(of_old_release, |response| *response);
+        // Release 0.6.0 sends no details, so nothing that it lacks may count towards a loss: it counts as silent.
+        let Some(mut response) = message.repair.map(|response| *response) else { return };
+        let is_unknown = response.lack() == Lack::Unspecified && message.lacks > 0;
         let first = message.lent.first().map_or(message.lacks, |entry| entry.index);
         if response.request != fetch.request || Index(first) != fetch.run.0 {
             return;

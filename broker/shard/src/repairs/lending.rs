@@ -44,6 +44,11 @@ impl Shard {
         request: &peer::Message,
         wanted: peer::Entries,
     ) {
+        // Release 0.6.0 numbers no request. It would declare its records lost after a response that it misunderstands.
+        if wanted.request == 0 {
+            return;
+        }
+
         let to = ReplicaId(request.from);
         // The scan of a damaged segment can take longer than the requester waits before it asks again. Its response follows.
         if self.repairs.lending.contains(&(partition, to)) {
@@ -73,11 +78,7 @@ impl Shard {
         let probe = self.node.probe(partition);
         let first = Index(wanted.first);
         let commit = probe.as_ref().map_or(open.meta.known_commit(), |probe| probe.commit);
-        let mut last = Index(wanted.last).min(open.log.written());
-        if wanted.request == 0 {
-            // Release 0.6.0 declares its records lost if it receives an entry that is truncated later.
-            last = last.min(commit);
-        }
+        let last = Index(wanted.last).min(open.log.written());
         let content = if wanted.first < open.meta.first_index {
             Content::Start { start: stored_start(open), generation: open.meta.generation }
         } else if first > open.log.last().0 {
@@ -128,10 +129,6 @@ impl Shard {
 
     /// Responds without saying that this replica is intact, or that it lacks the entry, unless it will never have a log again.
     fn respond_unknown(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
-        // Release 0.6.0 takes every response without entries for a lack.
-        if wanted.request == 0 {
-            return;
-        }
         let mut response =
             peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
         if self.node.is_lost_and_leaving(partition) {

@@ -113,11 +113,7 @@ impl Seeker {
                     }
                     // A leader that has been replaced may name an older replica than the one that this broker lost.
                     Ok(home) if home.control > mine.control => return Ok(home),
-                    Ok(_) => {
-                        format!(
-                            "{seed}: the controller runs an older release that does not support this: upgrade it"
-                        )
-                    }
+                    Ok(_) => format!("{seed}: the controller has not replaced the replica yet"),
                     Err(why) => why,
                 };
                 if why != told {

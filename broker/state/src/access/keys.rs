@@ -75,7 +75,7 @@ mod tests {
 
     fn apply(catalog: &mut Catalog, change: AccessChange) -> bool {
         let command = Command::Access(Box::new(change));
-        assert_eq!((command.level(), Command::decode(&command.encode()).as_ref()), (3, Ok(&command)));
+        assert_eq!(Command::decode(&command.encode()).as_ref(), Ok(&command));
         let (reply, _) = catalog.apply(command);
         assert_eq!(Catalog::restore(&catalog.snapshot()).as_ref(), Ok(&*catalog));
         matches!(reply, Reply::Access(Ok(_)))

@@ -11,7 +11,6 @@ use crate::{Catalog, Command, Reply};
 fn apply(catalog: &mut Catalog, change: AccessChange) -> Result<AccessChanged, Refusal> {
     let (command, before) = (Command::Access(Box::new(change)), catalog.clone());
     assert_eq!(Command::decode(&command.encode()).as_ref(), Ok(&command));
-    assert_eq!(command.level(), 2, "the first release must stop at it");
     let Reply::Access(changed) = catalog.apply(command).0 else { panic!("another reply") };
     assert_eq!(Catalog::restore(&catalog.snapshot()).as_ref(), Ok(&*catalog));
     assert!(changed.is_ok() || *catalog == before, "a refusal changes nothing");

@@ -9,7 +9,6 @@ use caudal_broker_base::refusal::Refusal;
 use super::{Catalog, Delta};
 use crate::Budgets;
 use crate::command::Command;
-use crate::level::BUDGETS_LEVEL;
 use crate::limits::{
     ANNOTATION_FIRST_STATE_BYTES, ANNOTATION_NAME_BYTES_MAX, ANNOTATION_OVERHEAD_BYTES,
     ANNOTATIONS_BYTES_CEILING, ANNOTATIONS_BYTES_MAX, TOPIC_ANNOTATIONS_BYTES_MAX,
@@ -59,21 +58,13 @@ impl Catalog {
             STATE.contains(&name.as_str())
                 && (topic.annotations.contains_key(name) || value.len() <= ANNOTATION_FIRST_STATE_BYTES)
         };
-        if !set.iter().all(is_state) {
-            budgets.effective(self).annotation_bytes
-        } else if self.level_in_use() >= BUDGETS_LEVEL {
-            ANNOTATIONS_BYTES_CEILING
-        } else {
-            ANNOTATIONS_BYTES_MAX
-        }
+        if set.iter().all(is_state) { ANNOTATIONS_BYTES_CEILING } else { budgets.annotation_bytes }
     }
 
     /// A comparison that fails here is still proposed, because commands that are not applied yet may change its result.
-    pub(super) fn plan_annotation(&self, mut change: AnnotationChange) -> Plan {
+    pub(super) fn plan_annotation(&self, change: AnnotationChange) -> Plan {
         match self.annotated(&change) {
             Ok(_) if !change.set.is_empty() => {
-                // An older release would ignore the limit, so only the leader can check it.
-                change.limit = change.limit.filter(|_| self.level_in_use() >= BUDGETS_LEVEL);
                 Plan::Propose { command: Command::Annotate(Box::new(change)), answered: Answered::default() }
             }
             result => Plan::Answer(Reply::Annotated(result)),

@@ -10,12 +10,9 @@ use super::bounds::{ReplicaLimit, check_growth, check_room};
 use super::{Catalog, Delta};
 use crate::balancing::Pin;
 use crate::command::{Alteration, Command, Growth, TopicSpec};
-use crate::level::KINESIS_EPOCHS_LEVEL;
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{
-    self, ConfigValue, TopicConfig, Values, check_against_replicas, check_sizes, tiering,
-};
+use crate::topic_config::{self, ConfigValue, TopicConfig, Values, check_against_replicas, tiering};
 
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked
@@ -114,7 +111,7 @@ impl Catalog {
         }
         self.check_nodes(&spec.partitions)?;
         let config = Arc::new(TopicConfig::from_values(&spec.values)?);
-        check_sizes(&config, self.level_in_use())?;
+        self.check_applied_sizes(&config)?;
         let topic = Arc::new(Topic {
             id: spec.id,
             name: spec.name.into(),
@@ -151,14 +148,13 @@ impl Catalog {
         let values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
         tiering::check_change(&topic, &config)?;
-        check_sizes(&config, self.level_in_use())?;
+        self.check_applied_sizes(&config)?;
         check_against_replicas(&values, topic.replica_count())?;
         let changes = changes(&topic.values, &values);
         if values != topic.values {
             let config = Arc::new(config);
             let ends_import = topic.config.importing && !config.importing;
-            let was_imported =
-                topic.was_imported || (ends_import && self.level_in_use() >= KINESIS_EPOCHS_LEVEL);
+            let was_imported = topic.was_imported || (ends_import && self.records_imports());
             let remote = topic.remote.or(config.tiering.enabled.then(Epoch::default));
             let mut topic = Topic { config, values, was_imported, remote, ..Topic::clone(&topic) };
             for placement in &mut topic.partitions {

@@ -10,7 +10,6 @@ use crate::balancing::{
     BalancerChange, BalancerCommand, BalancerRequest, BalancerSettings, MoveReason, Pin, Target,
 };
 use crate::command::Command;
-use crate::level::BALANCER_LEVEL;
 use crate::limits::{BALANCING_RATES, DEAD_AFTER_MS};
 use crate::topic::Topic;
 
@@ -19,12 +18,7 @@ impl Catalog {
         self.balancer
     }
 
-    /// Whether the cluster uses [`BALANCER_LEVEL`].
-    pub fn has_balancer(&self) -> bool {
-        self.level_in_use >= BALANCER_LEVEL
-    }
-
-    /// `None` if nothing would change: such a request must not activate the level.
+    /// `None` if nothing would change.
     pub(super) fn plan_balancer(&self, request: BalancerRequest) -> Result<Option<Command>, Refusal> {
         let command = match request {
             BalancerRequest::Configure(change) => {
@@ -36,7 +30,7 @@ impl Catalog {
                 if let (Some(topic), Some(partition)) = (topic, partition) {
                     self.placement(PartitionId { topic, partition })?;
                 }
-                (pinned || self.has_balancer()).then_some(BalancerCommand::Pin { topic, partition, pinned })
+                Some(BalancerCommand::Pin { topic, partition, pinned })
             }
             BalancerRequest::Reassign { topic, partition, to } => {
                 return self
@@ -49,12 +43,7 @@ impl Catalog {
                 }
                 Some(BalancerCommand::CancelRemoval(node))
             }
-            BalancerRequest::UseLevelWithout(nodes) => {
-                self.check_level_without(BALANCER_LEVEL, &nodes)?;
-                (!self.has_balancer())
-                    .then_some(BalancerCommand::UseLevelWithout { level: BALANCER_LEVEL, nodes })
-            }
-            BalancerRequest::Throttle(change) => self.plan_throttle(change)?,
+            BalancerRequest::Throttle(change) => Some(self.plan_throttle(change)?),
             BalancerRequest::Hold => None,
         };
         Ok(command.map(Command::Balancer))
@@ -67,9 +56,6 @@ impl Catalog {
             return Ok(None);
         }
         self.check_targets(&placement.replicas, &to)?;
-        if placement.moving.is_none() && !self.has_balancer() {
-            return Ok(Some(Command::StartMove { partition, to, rate: None }));
-        }
         let target = Target { partition, epoch: None, to, reason: MoveReason::Manual, rate: None };
         Ok(Some(Command::Balancer(BalancerCommand::SetTargets(vec![target]))))
     }

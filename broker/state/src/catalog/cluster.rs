@@ -1,6 +1,6 @@
 //! Adds, replaces and removes brokers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
@@ -40,8 +40,7 @@ impl Catalog {
         let is_first_announcement = known.is_some_and(|known| !known.has_announced());
         let replaced_by = known.and_then(|known| known.replaced_by);
         let NewMember { uuid, address, peer_address, rack, name, level } = said;
-        // An older release ignores the name.
-        let name = name.filter(|_| self.has_balancer());
+        let name = name.filter(|_| self.knows_successors());
         let member = Member {
             id,
             uuid,
@@ -72,7 +71,7 @@ impl Catalog {
         let NewMember { uuid, address, peer_address, rack, name, level } = said;
         self.member_by_uuid(*uuid).is_some_and(|it| {
             (&it.address, &it.peer_address, &it.rack, &it.level) != (address, peer_address, rack, level)
-                || (self.has_balancer() && it.name != *name)
+                || (self.knows_successors() && it.name != *name)
         })
     }
 
@@ -81,7 +80,7 @@ impl Catalog {
         let is_predecessor = |other: &&Member| {
             let same_address = !other.peer_address.is_empty() && other.peer_address == successor.peer_address;
             let same_name = other.name.is_some() && other.name == successor.name;
-            self.has_balancer() && other.id != successor.id && (same_address || same_name)
+            self.knows_successors() && other.id != successor.id && (same_address || same_name)
         };
         for predecessor in self.members().filter(is_predecessor).cloned().collect::<Vec<_>>() {
             self.put_member(Member { replaced_by: Some(successor.id), ..predecessor }, deltas);
@@ -147,7 +146,7 @@ impl Catalog {
     }
 
     pub(super) fn remove_node(&mut self, node: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
-        self.check_removal(node, self.has_balancer())?;
+        self.check_applied_removal(node)?;
         if let Some(member) = self.member(node).filter(|member| !member.removing).cloned() {
             self.put_member(Member { removing: true, ..member }, deltas);
         }
@@ -182,17 +181,17 @@ impl Catalog {
             .any(|placement| placement.all().any(|(home, _)| home == node))
     }
 
-    /// Checks that a broker can be removed: the others must have room for its replicas. Removals `may_overlap` from format level 4 on.
-    pub fn check_removal(&self, node: NodeId, may_overlap: bool) -> Result<(), Refusal> {
-        if self.is_retired(node) || (self.known_member(node)?.is_leaving() && may_overlap) {
+    /// Checks that a broker can be removed, unless it is already leaving or has left.
+    pub(super) fn check_removal(&self, node: NodeId) -> Result<(), Refusal> {
+        if self.is_retired(node) || self.known_member(node)?.is_leaving() {
             return Ok(());
         }
+        self.check_room_without(node)
+    }
+
+    /// Checks that the other brokers have room for the replicas of this one.
+    pub(super) fn check_room_without(&self, node: NodeId) -> Result<(), Refusal> {
         let refuse = |why: String| Err(Refusal::CannotRemove { node, why });
-        if let Some(other) =
-            self.members.values().find(|member| !may_overlap && member.removing && member.id != node)
-        {
-            return refuse(format!("node {} is being removed: wait for the removal to finish", other.id));
-        }
         let left =
             self.members.values().filter(|member| member.id != node && member.takes_replicas()).count();
         if left == 0 {
@@ -211,24 +210,6 @@ impl Catalog {
             )),
             None => Ok(()),
         }
-    }
-
-    /// The brokers that are down, and for which a removal would wait forever below format level 4. Moves cannot be retargeted
-    /// there, and only one broker can be removed at a time.
-    pub fn removal_blockers(&self, node: NodeId, is_down: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
-        if self.has_balancer() {
-            return BTreeSet::new();
-        }
-        let leaving: BTreeSet<NodeId> =
-            self.members().filter(|it| it.removing || it.id == node).map(|it| it.id).collect();
-        let stuck = self.placements_from(None).filter(|(_, it)| {
-            // The reconciler cancels any other move.
-            let cannot_return = it.successor.is_some() || it.replicas.iter().any(|(home, _)| is_down(*home));
-            cannot_return && it.all().any(|(home, _)| leaving.contains(&home))
-        });
-        let targets = stuck.flat_map(|(_, it)| it.moving.iter().flatten().map(|(home, _)| *home));
-        let overlapping = leaving.iter().copied().filter(|_| leaving.len() > 1);
-        targets.chain(overlapping).filter(|node| is_down(*node)).collect()
     }
 
     pub(super) fn known_member(&self, node: NodeId) -> Result<Member, Refusal> {

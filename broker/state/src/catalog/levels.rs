@@ -4,9 +4,10 @@ use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
 
 use super::{Catalog, Delta};
-use crate::balancing::BalancerMode;
-use crate::level::FOUNDING_LEVEL;
-use crate::topic_config::{self, ConfigSource, ConfigValue};
+use crate::balancing::BalancerCommand;
+use crate::command::Command;
+use crate::level::FLOOR_LEVEL;
+use crate::member::Member;
 
 impl Catalog {
     /// The newest level that every broker supports, except those that can return only with a newer release; 0 without any broker.
@@ -20,29 +21,28 @@ impl Catalog {
         if self.members.is_empty() { 0 } else { self.level_in_use }
     }
 
-    /// Refuses what needs a higher level than some broker supports, and names that broker.
+    /// Whether the cluster has reached [`FLOOR_LEVEL`]. Until then, neither the catalog nor a group may change.
+    pub fn has_floor(&self) -> bool {
+        self.level_in_use() >= FLOOR_LEVEL
+    }
+
+    /// The command that activates [`FLOOR_LEVEL`]. Brokers that have not announced it are left out: they are either absent, or
+    /// run this release and can announce that only afterwards.
+    pub(super) fn floor_command(&self) -> Command {
+        let older = self.members().filter(|member| member.level < FLOOR_LEVEL);
+        let nodes = older.map(|member| member.id).collect();
+        Command::Balancer(BalancerCommand::UseLevelWithout { level: FLOOR_LEVEL, nodes })
+    }
+
+    /// Refuses a level that some broker does not support, and names that broker.
     pub fn check_level(&self, needed: u32) -> Result<(), Refusal> {
         self.check_level_without(needed, &[])
     }
 
-    pub(super) fn check_level_without(&self, needed: u32, excluded: &[NodeId]) -> Result<(), Refusal> {
-        let older = self
-            .members()
-            .filter(|it| it.level.max(self.level_in_use) < needed && !excluded.contains(&it.id));
-        match older.min_by_key(|member| !member.has_announced()) {
-            Some(old) if old.has_announced() => Err(Refusal::OldBroker { node: old.id }),
-            Some(_) => Err(Refusal::LevelRises),
-            None => Ok(()),
-        }
-    }
-
-    /// Called when a founder's level has become known. Until then a founder counts as one of the first level, so this has an
-    /// effect only for the last of them, and only if no broker runs a release that would apply the command without it.
-    pub(super) fn founder_announced(&mut self, deltas: &mut Vec<Delta>) {
-        if self.level() >= FOUNDING_LEVEL && self.level_in_use < FOUNDING_LEVEL {
-            self.balancer.mode = BalancerMode::Full;
-            self.use_level(self.level(), deltas);
-        }
+    fn check_level_without(&self, needed: u32, excluded: &[NodeId]) -> Result<(), Refusal> {
+        let is_older = |member: &&Member| member.level.max(self.level_in_use) < needed;
+        let older = self.members().filter(is_older).find(|member| !excluded.contains(&member.id));
+        older.map_or(Ok(()), |member| Err(Refusal::OldBroker { node: member.id }))
     }
 
     /// Refuses a broker that does not support the level in use.
@@ -79,18 +79,5 @@ impl Catalog {
             deltas.push(Delta::LevelInUse(level));
         }
         Ok(())
-    }
-
-    /// Whether a value is written into a topic's configuration. A value that was not set on the topic is left out if it would
-    /// need a newer level: a missing key has its built-in value everywhere.
-    pub(super) fn is_written(&self, key: &str, value: &ConfigValue) -> bool {
-        let needed = topic_config::level(key, &value.value);
-        match value.source {
-            ConfigSource::Topic => true,
-            ConfigSource::Broker => needed <= self.level(),
-            // The client asked for a memory topic, so the level comes into use if every broker supports it.
-            ConfigSource::Default if key == topic_config::MEMORY_SYNC => needed <= self.level(),
-            ConfigSource::Default => needed <= self.level_in_use(),
-        }
     }
 }

@@ -58,7 +58,7 @@ impl Catalog {
             wanted.len() == before.replicas.len() && wanted.iter().all(|it| before.replicas.contains(it));
         let pending_pin = match target.reason {
             // Moves with a rate are those of `caudal cluster rebalance`.
-            MoveReason::Manual if target.rate.is_some() || !self.has_balancer() => Pin::Nothing,
+            MoveReason::Manual if target.rate.is_some() || !self.records_move_reasons() => Pin::Nothing,
             MoveReason::Manual if is_reordering && wanted != before.replicas => Pin::Leader,
             MoveReason::Manual => Pin::Replicas,
             _ => before.pending_pin,
@@ -93,21 +93,6 @@ impl Catalog {
         PartitionPlacement { moving: Some(wanted), cancelled, epoch: self.next_epoch(&before), ..before }
     }
 
-    pub(super) fn next_epoch(&self, placement: &PartitionPlacement) -> u64 {
-        placement.epoch + u64::from(self.has_balancer())
-    }
-
-    /// Ends a move below format level 4: the leader has made the target replicas its voters.
-    pub(super) fn finish_move(&mut self, id: PartitionId, replicas: &[ReplicaId], deltas: &mut Vec<Delta>) {
-        let Ok(PartitionPlacement { moving: Some(target), epoch, .. }) = self.placement(id) else { return };
-        let same =
-            target.len() == replicas.len() && target.iter().all(|(_, replica)| replicas.contains(replica));
-        // The target may have changed since the leader sent its status.
-        if same {
-            self.finish_moves(&[(id, epoch)], deltas);
-        }
-    }
-
     /// The epoch must match: a target may have been replaced and then chosen again, with other voters in between.
     pub(super) fn finish_moves(&mut self, moves: &[(PartitionId, u64)], deltas: &mut Vec<Delta>) {
         let finish = |&(id, epoch): &(PartitionId, u64)| {
@@ -138,9 +123,7 @@ impl Catalog {
         if target != replicas {
             let mut undone = self.with_target(placement, replicas);
             (undone.move_rate, undone.reason, undone.pending_pin) = (None, MoveReason::Manual, Pin::Nothing);
-            if !self.has_balancer() {
-                undone.cancelled = target;
-            }
+            self.note_cancelled(&mut undone, target);
             self.place(vec![(id, undone)], deltas);
         }
         Ok(())

@@ -73,13 +73,13 @@ impl Catalog {
                 Ok(_) => propose(Command::Drain { node, on }),
                 Err(refusal) => refuse(refusal),
             },
-            Request::RemoveNode { node, validate_only } => {
-                match self.check_removal(node, self.has_balancer()) {
-                    Ok(()) if validate_only => done(),
-                    Ok(()) => propose(Command::RemoveNode { node }),
-                    Err(refusal) => refuse(refusal),
-                }
-            }
+            Request::RemoveNode { node, validate_only } => match self.check_removal(node) {
+                Ok(()) if validate_only => done(),
+                Ok(()) => propose(Command::RemoveNode { node }),
+                Err(refusal) => refuse(refusal),
+            },
+            Request::RaiseFloor if self.has_floor() => done(),
+            Request::RaiseFloor => propose(self.floor_command()),
             Request::UseLevel(level) if level <= self.level_in_use() => done(),
             Request::UseLevel(level) => {
                 self.check_level(level).map_or_else(refuse, |()| propose(Command::UseLevel(level)))
@@ -136,15 +136,12 @@ impl Catalog {
             None => (topic.partitions.unwrap_or(1), check_replicas(topic.replicas, room.sites.len())?),
         };
         let partitions = check_partitions(partitions)?;
-        let mut values = topic_config::resolve(&topic.configs, defaults)?;
-        values.retain(|key, value| self.is_written(key, value));
+        let values = topic_config::resolve(&topic.configs, defaults)?;
         topic_config::check_against_replicas(&values, replicas)?;
         self.check_store_is_shared(&TopicConfig::from_values(&values)?, defaults)?;
-        let pinned = self.has_balancer() && !topic.chosen.is_empty();
+        let pinned = !topic.chosen.is_empty();
         let partitions = room.take(partitions, replicas, topic.chosen)?;
-        let spec = TopicSpec { id: topic.id, name: topic.name, partitions, pinned, values };
-        self.check_level(spec.level())?;
-        Ok(Item::Part(spec))
+        Ok(Item::Part(TopicSpec { id: topic.id, name: topic.name, partitions, pinned, values }))
     }
 
     fn plan_deletions(
@@ -203,7 +200,7 @@ impl Catalog {
                 let why = format!("{key} is both set and unset");
                 return Err(Refusal::InvalidArgument { field: "unset".to_owned(), why });
             }
-            let default = defaults.resolve(&key).filter(|value| self.is_written(&key, value));
+            let default = defaults.resolve(&key);
             values.push((key, default));
         }
         let after = altered(&topic.values, &values);
@@ -213,14 +210,8 @@ impl Catalog {
             self.check_store_is_shared(&config, defaults)?;
         }
         topic_config::check_against_replicas(&after, topic.replica_count())?;
-        if topic_config::check_sizes(&config, self.level_in_use()).is_err() {
-            // With both sizes in it, the command has the level that they need.
-            values.retain(|(key, _)| !topic_config::SIZES.contains(&key.as_str()));
-            values.extend(topic_config::SIZES.map(|key| (key.to_owned(), after.get(key).cloned())));
-        }
         let told = changes(&topic.values, &after);
         let command = Alteration { id: topic.id, name: wanted.name, values, term_floor: Default::default() };
-        self.check_level(command.level())?;
         Ok(Change { command: (after != topic.values).then_some(command), told })
     }
 
@@ -247,7 +238,7 @@ impl Catalog {
                 return Err(Refusal::InvalidArgument { field: "placements".to_owned(), why });
             }
         }
-        let pinned = self.has_balancer() && !chosen.is_empty();
+        let pinned = !chosen.is_empty();
         let partitions = room.take(count, replicas, chosen)?;
         Ok((Growth { id: topic.id, name, partitions, pinned, from }, topic.partition_count() + count))
     }
@@ -279,7 +270,7 @@ impl Catalog {
         }
     }
 
-    /// The broker's entry is updated first: the others may be waiting for its new release.
+    /// The broker's entry is updated first.
     fn plan_control_replacement(&self, said: NewMember, lost: ReplicaId) -> Plan {
         match self.member_by_uuid(said.uuid) {
             None => {

@@ -35,7 +35,8 @@ impl Catalog {
             };
             pairs.iter().map(renewed).collect()
         };
-        let is_repair = self.has_balancer() && placement.replicas.iter().any(|(_, replica)| *replica == old);
+        let is_repair =
+            self.records_move_reasons() && placement.replicas.iter().any(|(_, replica)| *replica == old);
         let replaced = PartitionPlacement {
             replicas: renew(&placement.replicas),
             moving: Some(renew(placement.wanted())),
@@ -245,7 +246,7 @@ impl Catalog {
             SuccessorReplica { replica: first.1, of: spec.of, term: spec.term, resume_at: spec.resume_at };
         let is_tiered = self.topic_by_id(spec.partition.topic).is_some_and(|topic| topic.was_tiered());
         let recovered = PartitionPlacement {
-            reason: if self.has_balancer() && target.len() > 1 {
+            reason: if self.records_move_reasons() && target.len() > 1 {
                 MoveReason::Repair
             } else {
                 MoveReason::Manual

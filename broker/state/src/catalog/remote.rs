@@ -13,7 +13,6 @@ use super::rebuild::{keep_records, unused};
 use super::{Catalog, Delta, Takers, annotations};
 use crate::balancing::MoveReason;
 use crate::command::{Command, TopicSpec};
-use crate::level::TIERING_LEVEL;
 use crate::limits::TIERED_RECOVERY_GAP;
 use crate::recovery::SuccessorReplica;
 use crate::remote::{FoundTopic, RemoteChange, RemoteCommand, RemoteDeletion, RemoteRequest, Takeover};
@@ -167,7 +166,7 @@ impl Catalog {
             let enabled = ConfigValue { value: "true".to_owned(), source: ConfigSource::Topic };
             topic.values.insert("remote.storage.enable".to_owned(), enabled);
             Arc::make_mut(&mut topic.config).tiering.enabled = true;
-            self.level_in_use = self.level_in_use.max(TIERING_LEVEL);
+            self.assume_floor();
         }
         let takeover = Some(Epoch { revision: 0, ..epoch });
         topic.remote = topic.remote.max(takeover);

@@ -4,7 +4,6 @@ use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::{Refusal, RegistryRefusal};
 
 use super::{Catalog, Takers};
-use crate::level::SCHEMAS_LEVEL;
 use crate::limits::SCHEMA_IDS_SKIPPED;
 use crate::request::{NewTopic, Plan, Reply, Request};
 use crate::topic_config::{ConfigSource, ConfigValue, Values};
@@ -64,7 +63,7 @@ impl Catalog {
 
     /// Lost commands may have created the topic on brokers that are lost too.
     pub(super) fn skip_schema_ids(&mut self) {
-        if self.level_in_use >= SCHEMAS_LEVEL {
+        if self.may_have_schemas() {
             self.schema_id_floor = self.schema_id_floor.saturating_add(SCHEMA_IDS_SKIPPED);
         }
     }

@@ -91,11 +91,11 @@ impl Catalog {
         moves
     }
 
-    pub(super) fn plan_throttle(&self, change: ThrottleChange) -> Result<Option<BalancerCommand>, Refusal> {
+    pub(super) fn plan_throttle(&self, change: ThrottleChange) -> Result<BalancerCommand, Refusal> {
         if let Some(node) = change.node.filter(|_| change.sets_rate()) {
             self.known_member(NodeId(node))?;
         }
-        Ok((change.sets_rate() || self.has_balancer()).then_some(BalancerCommand::Throttle(change)))
+        Ok(BalancerCommand::Throttle(change))
     }
 
     pub(super) fn apply_throttle(&mut self, change: ThrottleChange, deltas: &mut Vec<Delta>) {

@@ -41,7 +41,7 @@ impl Catalog {
     pub fn usage(&self, budgets: Budgets, replicas: &ReplicaLimit) -> [Usage; 5] {
         let (users, rules, keys) = self.access.counts();
         [
-            ANNOTATIONS.usage(self.annotation_bytes, budgets.effective(self).annotation_bytes),
+            ANNOTATIONS.usage(self.annotation_bytes, budgets.annotation_bytes),
             REPLICAS.usage(self.replicas, replicas.most.saturating_mul(self.members.len() as u64)),
             USERS.usage(users as u64, USERS_MAX as u64),
             ACLS.usage(rules as u64, RULES_MAX as u64),

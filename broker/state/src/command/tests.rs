@@ -108,38 +108,22 @@ fn every_command_comes_back_from_its_bytes() {
     }
 }
 
-/// The fields that the first release knows: see [`Fields`].
-const FIRST: &str = "1 \
-    2[ 1[ 1 2 3[ 1 ] 4[ 1 2 3 ] ] 2 ] 3[ 1[ 1 2 3[ 1 ] 4[ 1 2 3 ] ] ] 4[ 1[ 1 2 3[ 1 ] 4[ 1 2 3 ] ] ] \
-    5[ 1 2 3[ 1 ] 4[ 1 2 3 ] ] 6[ ] 7[ 1 2 3 4 5 ] 8[ 1[ 1 2 3 4 5 ] ] 9[ 1 2 3 4 ] 10[ 1 2 3 4 ] \
-    11[ 1 2 3 4 ] 12[ 1 2 ] 13[ 1 2 ] 14[ 1 2 ] 15[ 1 2 3 4 ] 16[ 1[ 1 2 3 4 ] 2 3 4 ]";
+/// The fields that 0.8.0 knows: see [`Fields`].
+const FLOOR: &str = include_str!("floor_level.txt");
 
 #[test]
-fn a_command_of_the_first_level_has_nothing_that_an_older_release_would_pass_over() {
-    let first = Fields::new(FIRST);
-    for command in one_of_each().iter().filter(|command| command.level() == FIRST_LEVEL) {
-        let unknown = first.unknown_in(&command.encode());
-        // Older releases are meant to ignore these: the level, and the term floors (ADR 96).
+fn a_command_has_nothing_that_the_previous_release_would_pass_over() {
+    let known = Fields::new(FLOOR);
+    for command in &one_of_each() {
+        let unknown = known.unknown_in(&command.encode());
+        // It is meant to ignore the term floors (ADR 96).
         let expected = match command {
-            Command::UseLevel(_) => Some("8.2"),
             Command::AlterTopics { topics } if topics[0].term_floor > Term(0) => Some("4.1.9"),
             Command::Recover(_) => Some("16.5"),
             _ => None,
         };
         assert_eq!(unknown.as_deref(), expected, "of a later level: {command:?}");
     }
-}
-
-#[test]
-fn the_use_of_a_level_is_nothing_to_a_release_that_does_not_know_it() {
-    assert_eq!(Command::UseLevel(2).encode(), [8, 1, 66, 2, 16, 2].as_slice());
-    // Without the field that it does not know.
-    let read = Command::decode(&[8, 1, 66, 0]).unwrap();
-    assert_eq!(read, Command::Found { members: Vec::new() });
-    let mut catalog = crate::Catalog::default();
-    catalog.apply(Command::Found { members: vec![member()] });
-    let before = catalog.clone();
-    assert!(catalog.apply(read).1.is_empty() && catalog == before);
 }
 
 #[test]

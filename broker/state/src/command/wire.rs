@@ -8,6 +8,7 @@ use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, Top
 use crate::access::wire::WireAccessChange;
 use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
+use crate::level::FLOOR_LEVEL;
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::remote::{RemoteChange, Takeover};
@@ -152,7 +153,6 @@ struct WireNewMember {
     peer_address: String,
     #[prost(string, optional, tag = "5")]
     rack: Option<String>,
-    /// It has no effect below format level 4.
     #[prost(string, optional, tag = "6")]
     name: Option<String>,
 }
@@ -161,8 +161,7 @@ struct WireNewMember {
 struct WireFound {
     #[prost(message, repeated, tag = "1")]
     members: Vec<WireNewMember>,
-    /// The level to use, in place of members. An older release ignores this field and reads an empty list of founders, which
-    /// has no effect. So a broker that is too old but was started meanwhile does not stop here.
+    /// The level to use, in place of members.
     #[prost(uint32, tag = "2")]
     level: u32,
 }
@@ -278,15 +277,19 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Access(change) => WireKind::Access(WireAccessChange::new(change)),
         Command::UseLevel(level) => WireKind::Found(WireFound { members: Vec::new(), level: *level }),
     };
-    WireCommand { level: command.level(), kind: Some(kind) }.encode_to_vec().into()
+    WireCommand { level: FLOOR_LEVEL, kind: Some(kind) }.encode_to_vec().into()
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
+pub(super) fn decode(bytes: &[u8]) -> Result<(Command, u32), CommandError> {
     let WireCommand { level, kind } = WireCommand::decode(bytes)?;
     if level > LEVEL {
         return Err(CommandError::Level { found: level });
     }
-    Ok(match kind.ok_or(CommandError::UnknownKind)? {
+    Ok((read_command(kind.ok_or(CommandError::UnknownKind)?)?, level))
+}
+
+fn read_command(kind: WireKind) -> Result<Command, CommandError> {
+    Ok(match kind {
         WireKind::CreateTopics(WireCreate { topics, if_not_exists }) => {
             Command::CreateTopics { topics: read_all(topics, read_spec)?, if_not_exists }
         }

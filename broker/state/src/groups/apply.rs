@@ -49,7 +49,6 @@ impl From<Result<GroupReply, GroupRefusal>> for Outcome {
 impl Groups {
     /// Applies a round. The same rounds in the same order give the same groups, replies and changes on every replica.
     pub fn apply(&mut self, round: GroupRound) -> GroupsApplied {
-        self.level = self.level.max(round.level());
         let GroupRound { time_ms, commands } = round;
         let queues = commands.iter().filter_map(|command| match command {
             GroupCommand::Queue(command) => Some(command.request.queue.clone()),

@@ -8,8 +8,6 @@ use super::command::GroupCommand;
 use super::group::{EMPTY_GROUP_BYTES, Group};
 use super::offsets::bytes;
 use super::request::NewOffset;
-use crate::Catalog;
-use crate::level::BUDGETS_LEVEL;
 use crate::limits::{GROUP_SMALL_METADATA_BYTES, GROUPS_BYTES_MAX, GROUPS_MAX};
 use crate::transactions::TransactionCommand;
 
@@ -17,7 +15,7 @@ const BYTES: SharedBudget = SharedBudget {
     name: "group_bytes",
     unit: "bytes for the groups of a coordinator",
     advice: "at the limit, new groups are rejected; delete unused groups, lower offset_retention, or raise \
-             max_group_bytes (which needs format level 4)",
+             max_group_bytes",
 };
 
 const COUNT: SharedBudget = SharedBudget {
@@ -41,10 +39,10 @@ impl Groups {
     }
 
     /// The command that makes space for `budget` and its reserve, long before it is needed. Most partitions never need it.
-    pub fn capacity_due(&self, budget: u64, catalog: &Catalog) -> Option<GroupCommand> {
+    pub fn capacity_due(&self, budget: u64) -> Option<GroupCommand> {
         let wanted = budget + budget / 2;
         let is_due = wanted > self.capacity() && self.used_bytes() >= self.capacity() / 4;
-        (is_due && catalog.level_in_use() >= BUDGETS_LEVEL).then_some(GroupCommand::RaiseCapacity(wanted))
+        is_due.then_some(GroupCommand::RaiseCapacity(wanted))
     }
 
     /// About how many bytes a command adds that may not use the reserve.

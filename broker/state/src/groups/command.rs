@@ -11,10 +11,7 @@ use caudal_proto::name::GroupName;
 use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, NewOffset, Subscription};
 use super::subscription::Resolution;
 use super::wire;
-use crate::level::{
-    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, BUDGETS_LEVEL, FAIR_QUEUES_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
-    QUEUES_LEVEL,
-};
+use crate::level::LEVEL;
 use crate::transactions::TransactionCommand;
 
 /// Commands that are replicated together, as one entry. The results of assignors are part of the commands' level.
@@ -162,43 +159,7 @@ pub enum GroupsError {
     Field { what: &'static str, field: &'static str },
 }
 
-impl GroupCommand {
-    /// The lowest level that supports the command and all its fields.
-    pub fn level(&self) -> u32 {
-        match self {
-            GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
-            GroupCommand::Transaction(command) => command.level(),
-            GroupCommand::Queue(command) if command.enables_fairness => FAIR_QUEUES_LEVEL,
-            GroupCommand::Queue(_) => QUEUES_LEVEL,
-            GroupCommand::Import { .. } => IMPORT_LEVEL,
-            GroupCommand::RaiseCapacity(_) => BUDGETS_LEVEL,
-            GroupCommand::Convert { .. } => BOTH_PROTOCOLS_LEVEL,
-            GroupCommand::Beat(update)
-                if update.subscription.as_ref().is_some_and(|of| of.reader.is_some()) =>
-            {
-                ACCESS_LEVEL
-            }
-            GroupCommand::Beat(_)
-            | GroupCommand::Leave { .. }
-            | GroupCommand::Expire { .. }
-            | GroupCommand::Commit(_)
-            | GroupCommand::Seek { .. }
-            | GroupCommand::Delete { .. }
-            | GroupCommand::DeleteOffsets { .. }
-            | GroupCommand::Resolve { .. }
-            | GroupCommand::ClassicJoin(_)
-            | GroupCommand::ClassicSync { .. }
-            | GroupCommand::Forget { .. } => FIRST_LEVEL,
-        }
-    }
-}
-
 impl GroupRound {
-    /// The lowest level that supports all its commands.
-    pub fn level(&self) -> u32 {
-        self.commands.iter().map(GroupCommand::level).max().unwrap_or(FIRST_LEVEL)
-    }
-
     /// The encoded round: the payload of an entry.
     pub fn encode(&self) -> Bytes {
         wire::encode(self)

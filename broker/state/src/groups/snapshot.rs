@@ -21,7 +21,7 @@ use super::group::{EMPTY_GROUP_BYTES, Group, Instance, ResolvedSubscription};
 use super::membership::{Hold, Member};
 use super::pending::{PendingOffsets, WirePending};
 use super::request::{CommittedOffset, GroupKind};
-use crate::level::LEVEL;
+use crate::level::{FLOOR_LEVEL, LEVEL};
 use crate::transactions::Transactions;
 use crate::transactions::wire::WireTransactions;
 
@@ -163,7 +163,7 @@ impl Groups {
         let (pending, transactions) = (self.pending.to_wire(), self.transactions.to_wire());
         let queues = self.queues.snapshot();
         let (past_epoch, raised_capacity) = (self.past_epoch, self.raised_capacity);
-        WireGroups { level: self.level(), past_epoch, raised_capacity, groups, pending, transactions, queues }
+        WireGroups { level: FLOOR_LEVEL, past_epoch, raised_capacity, groups, pending, transactions, queues }
             .encode_to_vec()
             .into()
     }
@@ -175,7 +175,6 @@ impl Groups {
             return Err(GroupsError::Level { what: WHAT, found: wire.level });
         }
         let mut groups = Groups {
-            level: wire.level,
             past_epoch: wire.past_epoch,
             raised_capacity: wire.raised_capacity,
             pending: PendingOffsets::from_wire(wire.pending.unwrap_or_default())

@@ -16,7 +16,7 @@ use super::fields::{
 };
 use super::request::{Commit, ConvertedMember, Subscription};
 use super::subscription::{Resolution, ResolvedTopic};
-use crate::level::LEVEL;
+use crate::level::{FLOOR_LEVEL, LEVEL};
 use crate::transactions::wire::{self as transactions, WireTransactionCommand};
 
 const WHAT: &str = "round";
@@ -184,7 +184,7 @@ struct WireConverted {
 
 pub(super) fn encode(round: &GroupRound) -> Bytes {
     let commands = round.commands.iter().map(write_command).collect();
-    WireRound { level: round.level(), time_ms: round.time_ms, commands }.encode_to_vec().into()
+    WireRound { level: FLOOR_LEVEL, time_ms: round.time_ms, commands }.encode_to_vec().into()
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<GroupRound, GroupsError> {

@@ -2,12 +2,7 @@
 
 use caudal_proto::batch::Codec;
 
-use super::validation::{self, Validation};
-use super::{Durability, TopicConfig, tiering};
-use crate::level::{
-    BALANCER_LEVEL, BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
-    PACED_SYNCS_LEVEL, TIERING_LEVEL, VALIDATION_LEVEL,
-};
+use super::{Durability, TopicConfig, tiering, validation};
 use crate::limits::{
     BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
 };
@@ -145,29 +140,6 @@ const MESSAGE_BYTES_MIN: i64 = 61;
 
 const ANY_LENGTH: Accepts = Accepts::Integer(0, i64::MAX);
 const NONE_OR_LENGTH: Accepts = Accepts::Integer(-1, i64::MAX);
-
-/// The lowest level whose brokers support this value of a key. Values from later releases must be listed here: an older broker
-/// would refuse them, or act differently.
-pub(crate) fn level(key: &str, value: &str) -> u32 {
-    match (key, value) {
-        // A value for tests that is always newer than this release.
-        ("segment.jitter.ms", "7") if cfg!(test) => LEVEL + 1,
-        // The first release knows these keys, but only this value of each.
-        (COMPRESSION_TYPE, "producer")
-        | (TIMESTAMP_TYPE, "CreateTime")
-        | (TIMESTAMP_AFTER, "3600000")
-        | (TIMESTAMP_BEFORE, "9223372036854775807") => FIRST_LEVEL,
-        (COMPRESSION_TYPE | TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE, _) => BATCHES_CHANGED_LEVEL,
-        (MEMORY_SYNC, _) => PACED_SYNCS_LEVEL,
-        (IMPORT_SOURCE, _) => IMPORT_LEVEL,
-        _ if tiering::is_new_value(key, value) => TIERING_LEVEL,
-        (LEADER_THROTTLED | FOLLOWER_THROTTLED, list) if !list.is_empty() => BALANCER_LEVEL,
-        // The other settings of compaction have no effect without it, and every release stores them.
-        (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
-        _ if Validation::has_setting(key) => VALIDATION_LEVEL,
-        _ => FIRST_LEVEL,
-    }
-}
 
 const fn acts(
     name: &'static str,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::level::FIRST_LEVEL;
 
 fn set(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
@@ -56,36 +55,21 @@ fn the_manual_has_every_key_and_its_default() {
     }
 }
 
-/// Each key of release 3830496: its name, its effect, its accepted values, and its default.
-const FIRST: &str = include_str!("first_level.txt");
+/// Each key of the floor level: its name, its effect, its accepted values, and its default.
+const FLOOR: &str = include_str!("floor_level.txt");
 
+/// A broker of 0.8.0 would reject another key or value, or act differently on it.
 #[test]
-fn what_the_first_release_does_not_know_of_a_key_is_of_a_later_level() {
-    for key in KEYS {
-        // They act only with a cleanup.policy of a later level.
-        let is_for_compaction = key.doc.starts_with("With compaction");
+fn a_change_of_the_keys_needs_a_level() {
+    let describe = |key: &TopicKey| {
         let effect = match key.effect {
-            _ if is_for_compaction => "stored",
             Effect::Acts(_) | Effect::ActsWhereSet(_) => "acts",
             Effect::Only { .. } => "only",
             Effect::Stored => "stored",
         };
-        let line = format!("{} {effect} {:?} {}", key.name, key.accepts, key.default);
-        let ends: Vec<String> = match key.accepts {
-            Accepts::Integer(min, max) => vec![min.to_string(), max.to_string()],
-            Accepts::OneOf(words) | Accepts::Several(words) => {
-                words.iter().map(ToString::to_string).collect()
-            }
-            Accepts::Boolean => vec!["false".into(), "true".into()],
-            Accepts::Replicas => vec!["*".into()],
-            Accepts::Ratio | Accepts::Identifier(_) => vec![key.default.into()],
-        };
-        let is_later = ends.iter().any(|value| level(key.name, value) > FIRST_LEVEL);
-        assert!(
-            FIRST.lines().any(|known| known == line) || is_later,
-            "no level in keys.rs for what is new: {line}"
-        );
-    }
+        format!("{} {effect} {:?} {}", key.name, key.accepts, key.default).trim_end().to_owned()
+    };
+    assert_eq!(KEYS.iter().map(describe).collect::<Vec<_>>(), FLOOR.lines().collect::<Vec<_>>());
 }
 
 #[test]
@@ -157,23 +141,6 @@ fn batches_are_stored_as_they_come_or_in_one_way() {
 }
 
 #[test]
-fn a_value_that_the_first_release_refuses_is_of_a_later_level() {
-    for (key, known, new) in [
-        ("compression.type", "producer", "uncompressed"),
-        ("cleanup.policy", "delete", "compact"),
-        ("cleanup.policy", "delete", "delete,compact"),
-        ("message.timestamp.type", "CreateTime", "LogAppendTime"),
-        ("message.timestamp.after.max.ms", "3600000", "3600001"),
-        ("message.timestamp.before.max.ms", "9223372036854775807", "0"),
-    ] {
-        assert_eq!(level(key, known), FIRST_LEVEL, "{key}");
-        assert!(level(key, new) > FIRST_LEVEL, "{key}");
-    }
-    let unset = resolve(&set(&[]), &TopicDefaults::default()).unwrap();
-    assert!(!unset.contains_key("compression.type"), "it is not written down");
-}
-
-#[test]
 fn an_unknown_key_names_the_nearest() {
     let refusal = check("retention.m", "1").unwrap_err();
     assert!(matches!(&refusal, Refusal::UnknownConfig { key, .. } if key == "retention.m"));
@@ -236,15 +203,6 @@ fn harmless_keys_are_kept_as_they_are_set() {
         ConfigValue { value: "512".into(), source: ConfigSource::Topic }
     );
     assert_eq!(TopicConfig::from_values(&values), Ok(TopicConfig::default()));
-}
-
-#[test]
-fn a_batch_above_an_eighth_of_a_segment_needs_a_level() {
-    for (bytes, level) in [("132096", FIRST_LEVEL), ("132097", LARGE_BATCHES_LEVEL)] {
-        let sizes = set(&[("segment.bytes", "1048576"), ("max.message.bytes", bytes)]);
-        let values = resolve(&sizes, &TopicDefaults::default()).unwrap();
-        assert_eq!(sizes_level(|key| values.get(key)), level);
-    }
 }
 
 #[test]

@@ -81,12 +81,6 @@ pub(super) const LOCAL_MS: TopicKey = acts_where_set(
     "With tiered storage, the age at which uploaded segments are deleted from disk. -2 means retention.ms.",
 );
 
-/// Whether older releases reject this value. They know the keys, and accept their defaults.
-pub(super) fn is_new_value(name: &str, value: &str) -> bool {
-    let keys = [ENABLE, COPY_DISABLE, DELETE_ON_DISABLE, LOCAL_BYTES, LOCAL_MS];
-    keys.iter().any(|key| key.name == name && key.default != value)
-}
-
 /// A broker that tiers new topics by default must still create compacted ones.
 pub(super) fn exempt_compacted(values: &mut Values) {
     if values.get(CLEANUP_POLICY).is_some_and(|policy| policy.value.contains("compact")) {

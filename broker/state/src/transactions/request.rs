@@ -8,7 +8,6 @@ use caudal_proto::batch::Marker;
 use caudal_proto::name::GroupName;
 
 use super::IdLimits;
-use crate::level::{TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL};
 use crate::{Commit, CommittedOffset};
 
 /// A producer id with an epoch.
@@ -131,15 +130,6 @@ pub enum TransactionCommand {
 }
 
 impl TransactionCommand {
-    pub(crate) fn level(&self) -> u32 {
-        match self {
-            TransactionCommand::Init { limits: Some(_), .. } | TransactionCommand::Age { .. } => {
-                TRANSACTION_LIMITS_LEVEL
-            }
-            _ => TRANSACTIONS_LEVEL,
-        }
-    }
-
     pub fn id(&self) -> &Arc<str> {
         match self {
             TransactionCommand::Init { id, .. }

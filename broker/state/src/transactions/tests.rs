@@ -416,7 +416,6 @@ fn commands_of_level_3_evict_the_oldest_id_as_older_releases_do() {
         all.apply(init_within(&name, None), time_ms, &mut Vec::new()).unwrap();
     }
     assert!(all.summary("other").is_none());
-    assert_eq!([None, Some(SMALL)].map(|limits| init_within("a", limits).level()), [3, 4]);
 }
 
 #[test]
@@ -438,7 +437,6 @@ fn abandoned_transactions_leave_a_reserve_for_existing_ids() {
 fn an_age_applies_only_to_its_own_transaction() {
     let (mut coordinator, producer) = Coordinator::start();
     let age = TransactionCommand::Age { id: id(), number: 1, age_ms: 900 };
-    assert_eq!(age.level(), 4);
     coordinator.add(producer, 0).unwrap();
     coordinator.apply(age.clone()).unwrap();
     assert_eq!(coordinator.groups.transactions().age_ms("id"), 900);

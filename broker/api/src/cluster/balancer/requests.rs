@@ -1,9 +1,7 @@
 //! Requests that change what the balancer does.
 
-use caudal_broker_base::ids::{NodeId, PartitionId};
-use caudal_broker_state::{
-    BALANCER_LEVEL, BalancerChange, BalancerMode, BalancerRequest, Plan, Reply, Request,
-};
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_state::{BalancerChange, BalancerMode, BalancerRequest, Plan, Reply, Request};
 use caudal_proto::{methods, v1};
 
 use super::mode_name;
@@ -15,7 +13,7 @@ impl RequestContext {
     /// Changes the balancer's settings.
     ///
     /// # Errors
-    /// A value is out of range, the format level cannot be activated, or there is no controller.
+    /// A value is out of range, or there is no controller.
     pub async fn configure_balancer(
         &self,
         request: v1::ConfigureBalancerRequest,
@@ -36,15 +34,14 @@ impl RequestContext {
         };
         let change =
             BalancerRequest::Configure(BalancerChange { mode, paused, dead_after_ms, bytes_per_second });
-        Ok(v1::ConfigureBalancerResponse {
-            activates_level: self.change_balancer(change, validate_only).await?,
-        })
+        self.change_balancer(change, validate_only).await?;
+        Ok(v1::ConfigureBalancerResponse::default())
     }
 
     /// Excludes partitions from automatic balancing, or includes them again.
     ///
     /// # Errors
-    /// The partitions do not exist, the format level cannot be activated, or there is no controller.
+    /// The partitions do not exist, or there is no controller.
     pub async fn pin_partitions(
         &self,
         request: v1::PinPartitionsRequest,
@@ -57,7 +54,8 @@ impl RequestContext {
             return Err(invalid("topic", "it is required together with a partition").into());
         }
         let change = BalancerRequest::Pin { topic, partition, pinned };
-        Ok(v1::PinPartitionsResponse { activates_level: self.change_balancer(change, validate_only).await? })
+        self.change_balancer(change, validate_only).await?;
+        Ok(v1::PinPartitionsResponse::default())
     }
 
     /// Postpones automatic balancing for a minute.
@@ -75,33 +73,28 @@ impl RequestContext {
         Ok(moves::decide(self, Request::Balancer(BalancerRequest::Hold)).await?)
     }
 
-    /// Carries out a request on the controller, and returns whether it activates the balancer's format level. A request that is
-    /// invalid or changes nothing does not.
+    /// Carries out a request on the controller.
     pub(in crate::cluster) async fn change_balancer(
         &self,
         request: BalancerRequest,
         validate_only: bool,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<(), Refusal> {
         self.on_cluster()?;
         // Kafka's tool submits thousands of these, one after another.
         let is_move = matches!(request, BalancerRequest::Reassign { .. });
         let (catalog, request) = (self.views.catalog(), Request::Balancer(request));
-        let activates =
-            match catalog.plan(request.clone(), &self.about.topic_defaults, &catalog.takers(|_| true)) {
-                Plan::Answer(Reply::Done(Err(refusal))) => return Err(refusal),
-                Plan::Answer(_) => false,
-                Plan::Propose { command, .. } => command.level() >= BALANCER_LEVEL && !catalog.has_balancer(),
+        if validate_only {
+            return match catalog.plan(request, &self.about.topic_defaults, &catalog.takers(|_| true)) {
+                Plan::Answer(Reply::Done(Err(refusal))) => Err(refusal),
+                Plan::Answer(_) | Plan::Propose { .. } => Ok(()),
             };
-        if activates {
-            self.activate_level(BALANCER_LEVEL, validate_only).await?;
         }
-        if !validate_only {
-            moves::decide(self, request).await?;
-            if !is_move {
-                control::wait_for_brokers(self, self.views.catalog().revision()).await;
-            }
+
+        moves::decide(self, request).await?;
+        if !is_move {
+            control::wait_for_brokers(self, self.views.catalog().revision()).await;
         }
-        Ok(activates)
+        Ok(())
     }
 }
 
@@ -129,10 +122,6 @@ pub(in crate::cluster) fn audit_text(request: &BalancerRequest) -> Vec<String> {
             vec![format!("began to move {topic}:{partition}")]
         }
         BalancerRequest::CancelRemoval(node) => vec![format!("cancelled the removal of node {node}")],
-        BalancerRequest::UseLevelWithout(nodes) => {
-            let nodes: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-            vec![format!("activated format level {BALANCER_LEVEL} without nodes {}", nodes.join(","))]
-        }
         BalancerRequest::Throttle(change) => vec![throttles::describe(*change)],
         BalancerRequest::Hold => Vec::new(),
     }

@@ -31,7 +31,6 @@ pub fn classify(wait: &Wait) -> (&'static str, Severity) {
         Cause::MassOutage => ("mass-outage", Severity::Problem),
         Cause::NoTarget(_) => ("no-target", Severity::Problem),
         Cause::NoTargetForGroups => ("groups-under-replicated", Severity::Problem),
-        Cause::FormatLevel(_) => ("move-blocked", Severity::Problem),
         Cause::ControlVoters(_) => ("control-voters", Severity::Problem),
         Cause::Paused if wait.partitions > 0 => ("repair-paused", Severity::Problem),
         Cause::NoLeader => ("no-quorum", Severity::Warning),
@@ -51,9 +50,6 @@ pub(super) fn condition(cause: Cause) -> String {
         Cause::MassOutage => "too many brokers are down for automatic repair and balancing".to_owned(),
         Cause::NoTarget(node) => format!("no broker can take the replicas of node {node}"),
         Cause::NoTargetForGroups => "__schemas or __groups has fewer than three replicas".to_owned(),
-        Cause::FormatLevel(node) => {
-            format!("moves to node {node}, which is down, cannot be redirected below format level 4")
-        }
         Cause::ControlVoters(node) => {
             format!("node {node} cannot leave while it votes in the control partition")
         }
@@ -110,9 +106,6 @@ fn remedy(catalog: &Catalog, status: &Status, wait: &Wait) -> String {
         Cause::NoTargetForGroups => {
             "they are added once three brokers are up, undrained and not full, unless the balancer is paused"
                 .to_owned()
-        }
-        Cause::FormatLevel(node) => {
-            format!("start it, or upgrade the other brokers and run `caudal cluster remove {node}` again")
         }
         Cause::ControlVoters(_) => voter_remedy(catalog, status),
         Cause::Stalled => {

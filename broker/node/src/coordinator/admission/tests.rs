@@ -1,4 +1,4 @@
-//! A full coordinator, before and after the cluster uses format level 4.
+//! A full coordinator.
 
 use caudal_broker_base::ids::{Offset, PartitionId, Term, TopicId};
 use caudal_broker_state::{
@@ -17,21 +17,20 @@ struct Leader {
 }
 
 impl Leader {
-    fn new(level: u32, budgets: Budgets) -> Leader {
+    fn new(budgets: Budgets) -> Leader {
         let (mut catalog, address) = (Catalog::default(), "h:7171".to_owned());
         let member = NewMember {
             uuid: Uuid::from_u128(1),
             address: address.clone(),
             peer_address: address,
             rack: None,
-            level,
+            level: caudal_broker_state::LEVEL,
             name: None,
         };
         catalog.apply(Command::Found { members: vec![member] });
-        catalog.apply(Command::UseLevel(level));
         let mut coordinator = Coordinator::new(PartitionId::CONTROL, Replicated::default());
         coordinator.leads = Leads::Yes(Term(1));
-        coordinator.set_budgets(budgets.effective(&catalog));
+        coordinator.set_budgets(budgets);
         Leader { coordinator, catalog }
     }
 
@@ -47,7 +46,6 @@ impl Leader {
         self.submit(request)?;
         while let Some((payload, _)) = self.coordinator.next_round(0) {
             let round = GroupRound::decode(&payload).unwrap();
-            assert!(round.level() <= self.catalog.level_in_use());
             for reply in self.coordinator.groups.state_mut().apply(round).replies {
                 assert!(!matches!(reply.unwrap(), GroupReply::Committed(rejected) if !rejected.is_empty()));
             }
@@ -89,35 +87,29 @@ fn join(group: &str) -> GroupRequest {
 
 #[test]
 fn an_existing_group_commits_and_rejoins_after_others_have_filled_its_coordinator() {
-    for (level, metadata_bytes, expected) in [(3, 0, 3904), (4, 4000, 164)] {
-        let mut leader = Leader::new(level, Budgets::default());
-        leader.run(seek("billing", 1, 0)).unwrap();
-        let admitted =
-            (0..5000).take_while(|n| leader.run(seek(&format!("g{n}"), 100, metadata_bytes)).is_ok());
-        assert_eq!(admitted.count(), expected);
-        assert!(leader.run(seek("billing", 100, 4000)).is_err(), "large metadata is new work");
-        leader.run(seek("billing", 5000, 20)).unwrap();
-        leader.run(join("billing")).unwrap();
-        assert!(leader.run(join("new")).unwrap_err().to_string().contains("max_group_bytes"));
-        assert!(leader.coordinator.group_usage()[0].warning().is_some());
-        assert_eq!(leader.coordinator.wanted_level(), 0);
-        if level == 4 {
-            let groups: &Groups = &leader.coordinator.groups;
-            assert!(Groups::restore(&groups.snapshot()).unwrap() == *groups);
-        }
-    }
+    let mut leader = Leader::new(Budgets::default());
+    leader.run(seek("billing", 1, 0)).unwrap();
+    let admitted = (0..5000).take_while(|n| leader.run(seek(&format!("g{n}"), 100, 4000)).is_ok());
+    assert_eq!(admitted.count(), 164);
+    assert!(leader.run(seek("billing", 100, 4000)).is_err(), "large metadata is new work");
+    leader.run(seek("billing", 5000, 20)).unwrap();
+    leader.run(join("billing")).unwrap();
+    assert!(leader.run(join("new")).unwrap_err().to_string().contains("max_group_bytes"));
+    assert!(leader.coordinator.group_usage()[0].warning().is_some());
+    let groups: &Groups = &leader.coordinator.groups;
+    assert!(Groups::restore(&groups.snapshot()).unwrap() == *groups);
 }
 
 #[test]
 fn concurrent_new_groups_cannot_take_the_reserve() {
-    let mut leader = Leader::new(3, Budgets { group_bytes: 1 << 20, ..Budgets::default() });
+    let mut leader = Leader::new(Budgets { group_bytes: 1 << 20, ..Budgets::default() });
     let results = ["a", "b", "c"].map(|group| leader.submit(seek(group, 100, 4000)));
     assert_eq!(results, [Ok(()), Ok(()), Err(BUSY)]);
 }
 
 #[test]
 fn large_waiting_changes_leave_space_for_small_ones() {
-    let mut leader = Leader::new(4, Budgets::default());
+    let mut leader = Leader::new(Budgets::default());
     assert_eq!((0..2000).find_map(|_| leader.submit(seek("large", 5, 4000)).err()), Some(BUSY));
     (0..100).for_each(|_| leader.submit(seek("small", 100, 0)).unwrap());
 }

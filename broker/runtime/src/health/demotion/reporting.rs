@@ -88,7 +88,7 @@ pub(super) fn report(
         }
     }
 
-    let text = if current.expires_unconfirmed {
+    let text = if current.verdict.waives_confirmation {
         Some(
             "there is no controller and the disk is nearly full, so retention and compaction use this broker's last known \
              settings, which may be outdated: restore its contact with the controller",

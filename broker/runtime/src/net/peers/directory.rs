@@ -76,7 +76,6 @@ pub struct Directory {
     new_addresses: Mutex<NewAddresses>,
     /// The other brokers' Kafka listeners, as they reported them last.
     kafka: Mutex<BTreeMap<NodeId, KafkaListener>>,
-    accepts_probes: Mutex<BTreeMap<NodeId, bool>>,
     /// The processes of members that have connected to this one, newest first.
     boots: Mutex<VecDeque<Uuid>>,
 }
@@ -112,7 +111,6 @@ impl Directory {
             membership: ArcSwap::default(),
             new_addresses: Mutex::default(),
             kafka: Mutex::default(),
-            accepts_probes: Mutex::default(),
             boots: Mutex::default(),
         }
     }
@@ -143,16 +141,15 @@ impl Directory {
         self.kafka.lock().get(&node).is_some_and(|it| it.follower_fetching && !it.address.is_empty())
     }
 
-    /// Stores what a member reports about its release and its Kafka listener.
+    /// Stores what a member reports about its Kafka listener.
     pub(super) fn note_hello(&self, node: NodeId, hello: &Hello) {
         let (address, follower_fetching) = (hello.kafka_address.clone(), hello.follower_fetching);
         self.kafka.lock().insert(node, KafkaListener { address, follower_fetching });
-        self.accepts_probes.lock().insert(node, hello.accepts_probes);
     }
 
-    /// Whether a broker's release has probes; `None` until it has sent a hello.
-    pub(crate) fn accepts_probes(&self, node: NodeId) -> Option<bool> {
-        self.accepts_probes.lock().get(&node).copied()
+    /// Whether a member has sent a hello since this process started.
+    pub(super) fn has_greeted(&self, node: NodeId) -> bool {
+        self.kafka.lock().contains_key(&node)
     }
 
     pub(super) fn note_boot(&self, boot: Uuid) {

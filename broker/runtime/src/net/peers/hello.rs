@@ -18,6 +18,8 @@ use crate::net::tls::{Mode, Stream, Tls};
 /// The version of the protocol between brokers.
 pub const PROTOCOL: u32 = 1;
 
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
 /// Characters of another broker's message that are repeated.
 const QUOTED_CHARS: usize = 400;
 
@@ -119,6 +121,15 @@ pub(super) enum HelloRefusal {
         level: u32,
         /// The level that the cluster uses.
         in_use: u32,
+    },
+    /// The broker's release cannot share a cluster with this one.
+    #[error(
+        "node {node} runs a release before 0.8.0, from which there is no rolling upgrade: stop all brokers, install \
+         {RELEASE} on each, and start them; or install the previous release again"
+    )]
+    UnsupportedRelease {
+        /// Its number.
+        node: NodeId,
     },
     /// There are too many connections.
     #[error("the limit of {max} connections has been reached")]
@@ -222,6 +233,7 @@ pub(super) fn hello(directory: &Directory, purpose: Purpose, class: Class) -> He
         kafka_address: me.kafka_address.clone(),
         follower_fetching: me.follower_fetching,
         accepts_probes: true,
+        release: RELEASE.to_owned(),
     }
 }
 
@@ -257,6 +269,7 @@ pub(super) fn check(hello: &Hello, directory: &Directory, shards: usize) -> Resu
     if hello.protocol != PROTOCOL {
         return Err(HelloRefusal::Protocol { found: hello.protocol });
     }
+    check_release(hello)?;
     let membership = directory.membership();
     let uuid =
         Uuid::from_slice(&hello.node_uuid).map_err(|_| HelloRefusal::Malformed { field: "node uuid" })?;
@@ -298,6 +311,7 @@ pub(super) fn check_answer(
     meant: NodeId,
     directory: &Directory,
 ) -> Result<Uuid, HelloRefusal> {
+    check_release(hello)?;
     let membership = directory.membership();
     let uuid =
         Uuid::from_slice(&hello.node_uuid).map_err(|_| HelloRefusal::Malformed { field: "node uuid" })?;
@@ -311,6 +325,14 @@ pub(super) fn check_answer(
         return Err(HelloRefusal::OtherNode { meant, found: node });
     }
     Ok(boot)
+}
+
+/// Refuses the releases up to 0.5.0. The hellos of 0.6.0 and 0.7.0 look like those of 0.8.0.
+fn check_release(hello: &Hello) -> Result<(), HelloRefusal> {
+    if hello.accepts_probes {
+        return Ok(());
+    }
+    Err(HelloRefusal::UnsupportedRelease { node: NodeId(hello.node_id) })
 }
 
 fn not_my_twin(uuid: Uuid, boot: Uuid, me: &Me, membership: &Membership) -> Result<(), HelloRefusal> {

@@ -78,7 +78,7 @@ async fn probe(
 
 async fn connect(transport: &Transport, to: NodeId) -> Option<Frames> {
     let directory = &transport.directory;
-    if directory.accepts_probes(to) != Some(true) {
+    if !directory.has_greeted(to) {
         return None;
     }
     let address = directory.membership().nodes.get(&to)?.address.clone();

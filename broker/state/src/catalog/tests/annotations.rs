@@ -24,7 +24,6 @@ fn of_two_concurrent_changes_with_the_same_condition_only_the_first_applies() {
     let id = control.create("t").id;
     let request = |value| Request::Annotate(change(id, &[("a", value), (value, "x")], &[("a", "")]));
     let Plan::Propose { command: second, .. } = control.plan(request("2")) else { panic!("rejected") };
-    assert_eq!(second.level(), 3);
     let first = result(control.ask(request("1"))).unwrap();
     assert_eq!((first.applied, first.revision), (true, control.catalog.revision()));
     let second = Command::decode(&second.encode()).unwrap();
@@ -69,24 +68,19 @@ fn annotations_are_limited_per_topic_and_in_total() {
 }
 
 #[test]
-fn a_shard_history_has_a_reserve_and_only_level_4_replicates_the_limit() {
-    for (level, budget) in [(3, 7 << 20), (4, 16 << 20)] {
-        let mut control = Control::with_brokers(0);
-        control.ask(Request::RegisterNode(NewMember { level, ..said(1, "host:7171") }));
-        control.catalog.apply(Command::UseLevel(level));
-        control.create("t");
-        let set = |control: &mut Control, name: &str, bytes: usize| {
-            let topic = control.catalog.topic("t").unwrap();
-            let mut change = change(topic.id, &[(name, &"x".repeat(bytes))], &[]);
-            change.limit = Some(control.catalog.annotation_limit(topic, &change.set, Default::default()));
-            let Plan::Propose { command, .. } = control.plan(Request::Annotate(change)) else { return false };
-            assert_eq!(command.level(), level);
-            result(control.catalog.apply(Command::decode(&command.encode()).unwrap())).unwrap().applied
-        };
-        control.catalog.annotation_bytes = budget - 100;
-        assert!(set(&mut control, "label", 50) && !set(&mut control, "label", 100));
-        assert!(!set(&mut control, "kinesis.shards", 9000), "a restored stream is new work");
-        assert!(set(&mut control, "kinesis.shards", 100) && set(&mut control, "kinesis.shards", 9000));
-        assert!(set(&mut control, "label", 10), "shrinking is always allowed");
-    }
+fn a_shard_history_has_a_reserve() {
+    let mut control = Control::with_brokers(1);
+    control.create("t");
+    let set = |control: &mut Control, name: &str, bytes: usize| {
+        let topic = control.catalog.topic("t").unwrap();
+        let mut change = change(topic.id, &[(name, &"x".repeat(bytes))], &[]);
+        change.limit = Some(control.catalog.annotation_limit(topic, &change.set, Default::default()));
+        let Plan::Propose { command, .. } = control.plan(Request::Annotate(change)) else { return false };
+        result(control.catalog.apply(Command::decode(&command.encode()).unwrap())).unwrap().applied
+    };
+    control.catalog.annotation_bytes = (16 << 20) - 100;
+    assert!(set(&mut control, "label", 50) && !set(&mut control, "label", 100));
+    assert!(!set(&mut control, "kinesis.shards", 9000), "a restored stream is new work");
+    assert!(set(&mut control, "kinesis.shards", 100) && set(&mut control, "kinesis.shards", 9000));
+    assert!(set(&mut control, "label", 10), "shrinking is always allowed");
 }

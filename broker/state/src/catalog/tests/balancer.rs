@@ -1,4 +1,4 @@
-//! Targets with epochs, pins, overlapping removals, and format level 4 without dead brokers.
+//! Targets with epochs, pins and overlapping removals.
 
 use super::*;
 use crate::{BalancerChange, BalancerCommand, BalancerMode, BalancerRequest, MoveReason, Pin, Target};
@@ -95,11 +95,9 @@ fn a_finished_move_pins_what_the_operator_chose() {
         assert!(apply(&mut control, BalancerCommand::FinishMoves(vec![(id, epoch)])));
         assert_eq!(Catalog::restore(&control.catalog.snapshot()).unwrap().placement(id).unwrap().pin, pin);
     }
-    for (level, pin) in [(3, Pin::Nothing), (LEVEL, Pin::Replicas)] {
-        let (mut control, _) = cluster(level);
-        control.create_with("chosen", |topic| topic.chosen = vec![vec![NodeId(1)]]).0.unwrap();
-        assert_eq!(control.catalog.topic("chosen").unwrap().partitions[0].pin, pin);
-    }
+    let (mut control, _) = cluster(LEVEL);
+    control.create_with("chosen", |topic| topic.chosen = vec![vec![NodeId(1)]]).0.unwrap();
+    assert_eq!(control.catalog.topic("chosen").unwrap().partitions[0].pin, Pin::Replicas);
 }
 
 #[test]
@@ -124,23 +122,6 @@ fn a_new_broker_replaces_those_with_its_address_or_name_only_from_level_4_on() {
         assert_eq!(links, [None, successor, successor, None, None, None]);
         assert_eq!(control.catalog.members().any(|it| it.name.is_some()), level == LEVEL);
     }
-}
-
-#[test]
-fn a_dead_old_broker_can_be_left_out_of_level_4_and_returns_only_upgraded() {
-    let (mut control, _) = cluster(3);
-    let old = Request::RegisterNode(NewMember { level: 3, ..said(3, "host3:7171") });
-    control.ask(old.clone());
-    let blockers = |control: &Control| control.catalog.removal_blockers(NodeId(3), |node| node.0 == 3).len();
-    assert_eq!(blockers(&control), 0);
-    control.ask(move_to([1, 3, 4], None));
-    assert_eq!(blockers(&control), 1);
-    let without = |node| Request::Balancer(BalancerRequest::UseLevelWithout(vec![NodeId(node)]));
-    assert_eq!(control.ask_in_vain(without(2)), Reply::Done(Err(Refusal::OldBroker { node: NodeId(3) })));
-    control.ask(without(3));
-    assert_eq!((control.catalog.check_level(LEVEL), blockers(&control)), (Ok(()), 0));
-    assert_eq!(control.catalog.balancer().mode, BalancerMode::Manual);
-    assert!(matches!(control.ask_in_vain(old), Reply::Done(Err(_))));
 }
 
 #[test]

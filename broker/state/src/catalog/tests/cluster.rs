@@ -84,7 +84,6 @@ fn the_rate_limit_of_a_move_survives_a_snapshot_and_ends_with_the_move() {
     };
     assert!(matches!(refused(control.ask_in_vain(slow)), Refusal::InvalidArgument { .. }));
     let start = Command::StartMove { partition: id, to, rate: Some(5000) };
-    assert_eq!(start.level(), crate::MOVE_RATE_LEVEL);
     control.catalog.apply(start);
     let finish = Command::FinishMove { partition: id, replicas: [5, 6, 8].map(ReplicaId).to_vec() };
     for end in [finish, Command::CancelMove { partition: id }] {

@@ -69,16 +69,12 @@ fn a_change_to_the_same_value_is_no_change() {
 #[test]
 fn values_are_checked_together_with_those_that_stay() {
     let mut control = Control::with_brokers(1);
-    control.create_with("t", |topic| topic.configs = configs(&[("max.message.bytes", "4000000")])).0.unwrap();
-    match control.plan(alter("t", &[("segment.bytes", "8388608")], &[])) {
-        Plan::Propose { command, .. } => assert_eq!(command.level(), crate::LARGE_BATCHES_LEVEL),
-        Plan::Answer(reply) => panic!("{reply:?}"),
-    }
+    control.create("t");
     assert!(altered(control.ask_in_vain(alter("t", &[("min.insync.replicas", "2")], &[]))).is_err());
 }
 
 #[test]
-fn changes_planned_at_once_are_checked_together_when_applied() {
+fn an_old_log_replays_the_rejection_of_sizes_that_do_not_fit_together() {
     let mut control = Control::with_brokers(1);
     control.create("t");
     let plans = [("max.message.bytes", "16777216"), ("segment.bytes", "8388608")]
@@ -88,7 +84,7 @@ fn changes_planned_at_once_are_checked_together_when_applied() {
         Plan::Answer(reply) => panic!("{reply:?}"),
     });
     assert!(results[0].is_ok());
-    assert!(matches!(results[1], Err(Refusal::InvalidConfigValue { .. })));
+    assert!(matches!(results[1], Err(Refusal::InvalidArgument { .. })));
     assert_eq!(control.catalog.topic("t").unwrap().config.segment_bytes, 128 * 1024 * 1024);
 }
 

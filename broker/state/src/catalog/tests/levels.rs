@@ -2,15 +2,13 @@
 
 use super::*;
 use crate::catalog::SnapshotError;
-use crate::command::CommandError;
-use crate::{ConfigValue, LEVEL};
+use crate::{FLOOR_LEVEL, LEVEL};
 
 /// Commands as release 3830496 wrote them, each with the checksum of the snapshot after it.
 const RECORDED: &str = include_str!("first_level.txt");
 
-/// A level that this release does not support, and a value that needs it; in tests only.
+/// A level that this release does not support.
 const NEXT: u32 = LEVEL + 1;
-const LATER: (&str, &str) = ("segment.jitter.ms", "7");
 
 /// Brokers that support these levels.
 fn brokers(levels: &[u32]) -> Control {
@@ -32,7 +30,8 @@ fn what_the_first_release_wrote_is_read_and_written_alike_and_does_the_same() {
         let (bytes, checksum) = line.split_once(' ').unwrap();
         let bytes = hex::decode(bytes).unwrap();
         let command = Command::decode(&bytes).unwrap();
-        assert_eq!(command.encode(), bytes, "line {}: {command:?}", at + 1);
+        // The first two bytes have the level.
+        assert_eq!(command.encode()[2..], bytes[2..], "line {}: {command:?}", at + 1);
         catalog.apply(command.clone());
         let snapshot = catalog.snapshot();
         assert_eq!(format!("{:08x}", crc32fast::hash(&snapshot)), checksum, "line {}: {command:?}", at + 1);
@@ -66,51 +65,6 @@ fn a_level_is_used_when_all_know_it_and_who_does_not_is_kept_out_from_then_on() 
     assert_eq!(Catalog::restore(&control.catalog.snapshot()), Err(SnapshotError::Version { found: NEXT }));
 }
 
-#[test]
-fn what_some_broker_does_not_know_is_refused_by_that_broker_s_name_and_the_rest_is_done() {
-    let mut control = brokers(&[NEXT, LEVEL, NEXT]);
-    let later =
-        |control: &mut Control, name| NewTopic { configs: configs(&[LATER]), ..control.new_topic(name) };
-    let topics = vec![later(&mut control, "a"), control.new_topic("b")];
-    let replies = created(control.ask(create(topics)).0);
-    let refusal = replies[0].clone().unwrap_err();
-    assert_eq!(refusal, Refusal::OldBroker { node: NodeId(2) });
-    assert!(replies[1].is_ok());
-    let Reply::AlterTopics(altered) = control.ask_in_vain(alter("b", &[LATER], &[])) else { panic!() };
-    assert_eq!(altered[0].1, Err(refusal));
-
-    control.catalog.apply(Command::RegisterNode(known(2, NEXT)));
-    let topics = vec![later(&mut control, "a")];
-    let Plan::Propose { command, .. } = control.plan(create(topics)) else { panic!("it is refused") };
-    assert_eq!((command.level(), &command.encode()[..2]), (NEXT, &[8, NEXT as u8][..]));
-    assert_eq!(Command::decode(&command.encode()), Err(CommandError::Level { found: NEXT }));
-}
-
-#[test]
-fn a_broker_s_default_that_another_one_does_not_know_is_left_out_until_all_do() {
-    let mut control = brokers(&[NEXT, LEVEL]);
-    control.defaults = TopicDefaults::new(&configs(&[LATER])).unwrap();
-    let written = |control: &mut Control| -> Option<ConfigValue> {
-        let topics = vec![control.new_topic("a")];
-        let Plan::Propose { command, .. } = control.plan(create(topics)) else { panic!("it is refused") };
-        let Command::CreateTopics { topics, .. } = command else { panic!("{command:?}") };
-        topics[0].values.get(LATER.0).cloned()
-    };
-    assert_eq!(written(&mut control), None);
-    control.catalog.apply(Command::RegisterNode(known(2, NEXT)));
-    assert_eq!(written(&mut control).map(|value| value.value).as_deref(), Some(LATER.1));
-}
-
-#[test]
-fn a_founder_is_not_called_old_before_it_announces_its_level() {
-    let founder = |address: &str| NewMember { address: address.to_owned(), ..known(1, 1) };
-    let mut catalog = Catalog::default();
-    catalog.apply(Command::Found { members: vec![founder("")] });
-    assert_eq!(catalog.check_level(2), Err(Refusal::LevelRises));
-    catalog.apply(Command::RegisterNode(founder("h:7171")));
-    assert_eq!(catalog.check_level(2), Err(Refusal::OldBroker { node: NodeId(1) }));
-}
-
 /// A cluster of three, whose first founders have announced these levels.
 fn founded(levels: &[u32]) -> Control {
     let silent = |uuid| NewMember { address: String::new(), ..known(uuid, 1) };
@@ -123,7 +77,7 @@ fn founded(levels: &[u32]) -> Control {
 }
 
 #[test]
-fn a_new_cluster_starts_at_the_newest_level_only_if_every_founder_supports_it() {
+fn an_old_founding_reaches_the_floor_only_if_every_founder_supports_it() {
     assert_eq!(founded(&[LEVEL, LEVEL, LEVEL]).catalog.level_in_use(), LEVEL);
     assert_eq!(founded(&[LEVEL, LEVEL]).catalog.level_in_use(), 1, "the third is not known");
     for levels in [[3, LEVEL, LEVEL], [LEVEL, 3, LEVEL], [LEVEL, LEVEL, 3], [3, 3, 3]] {
@@ -148,15 +102,14 @@ fn an_upgraded_cluster_activates_the_newest_level_only_on_request() {
 }
 
 #[test]
-fn a_request_waits_for_a_silent_founder_if_one_of_its_topics_needs_a_level() {
-    let compact = [("cleanup.policy", "compact")];
-    for (second, waits) in [(LEVEL, true), (2, false)] {
-        let mut control = founded(&[LEVEL, second]);
-        let plain = control.new_topic("plain");
-        let compacted = NewTopic { configs: configs(&compact), ..control.new_topic("compacted") };
-        assert!(!control.plan(create(vec![plain.clone()])).awaits_level());
-        assert_eq!(control.plan(create(vec![plain.clone(), compacted])).awaits_level(), waits);
-        control.ask(create(vec![plain]));
-        assert_eq!(control.plan(alter("plain", &compact, &[])).awaits_level(), waits);
-    }
+fn the_floor_leaves_out_absent_brokers_and_keeps_the_mode_of_the_balancer() {
+    let mut control = founded(&[3, LEVEL]);
+    assert!(!control.catalog.has_floor());
+    assert_eq!(control.ask(Request::RaiseFloor), (Reply::Done(Ok(())), vec![Delta::LevelInUse(FLOOR_LEVEL)]));
+    assert_eq!(control.ask_in_vain(Request::RaiseFloor), Reply::Done(Ok(())));
+    assert_eq!(control.catalog.balancer().mode, crate::BalancerMode::Manual);
+
+    assert!(matches!(control.ask_in_vain(Request::RegisterNode(known(3, 3))), Reply::Done(Err(_))));
+    assert!(matches!(control.ask(Request::RegisterNode(known(3, LEVEL))).0, Reply::RegisterNode(_)));
+    assert_eq!(control.catalog.balancer().mode, crate::BalancerMode::Manual);
 }

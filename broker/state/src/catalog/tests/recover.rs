@@ -69,8 +69,8 @@ fn a_broker_that_lost_its_replica_of_the_control_partition_gets_another_one_once
         control.ask(Request::ReplaceControl { said: known.clone(), lost: member.control });
         control.catalog.member(member.id).unwrap().control
     };
-    // It returns with a newer release, without which the others could not replace the replica.
-    control.ask(Request::RegisterNode(NewMember { level: FIRST_LEVEL, ..known.clone() }));
+    // It returns with a newer release.
+    control.ask(Request::RegisterNode(NewMember { level: 3, ..known.clone() }));
     assert_eq!((ask(&mut control), control.catalog.level()), (member.control, LEVEL));
     let new = ask(&mut control);
     assert_eq!(new, ReplicaId(8), "above all that were given");

@@ -1,15 +1,6 @@
 //! The topic of the schema registry, and the floor of its ids.
 
 use super::*;
-use crate::SCHEMAS_LEVEL;
-
-#[test]
-fn the_topic_of_schemas_needs_its_level() {
-    let Plan::Propose { command, .. } = Control::with_brokers(3).plan(Request::CreateSchemasTopic) else {
-        panic!("the topic does not exist yet");
-    };
-    assert_eq!(command.level(), SCHEMAS_LEVEL);
-}
 
 #[test]
 fn the_floor_of_schema_ids_never_falls_and_a_rebuild_raises_it() {

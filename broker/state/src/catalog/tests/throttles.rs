@@ -9,13 +9,6 @@ fn change(node: Option<i32>, leader: Option<i64>, follower: Option<i64>) -> Requ
 }
 
 #[test]
-fn removing_throttles_needs_no_level() {
-    let mut control = Control::with_brokers(0);
-    control.catalog.apply(Command::RegisterNode(NewMember { level: 3, ..said(1, "host1:7171") }));
-    assert!(matches!(control.plan(change(Some(1), Some(-1), Some(-1))), Plan::Answer(Reply::Done(Ok(())))));
-}
-
-#[test]
 fn a_receivers_rate_is_divided_among_its_listed_moves_and_spares_repairs() {
     let mut control = Control::with_brokers(2);
     control.catalog.apply(Command::UseLevel(LEVEL));

@@ -65,17 +65,3 @@ fn the_default_store_serves_only_one_broker() {
     single.defaults = TopicDefaults::default();
     assert!(matches!(single.ask(join(2)).0, Reply::RegisterNode(_)));
 }
-
-#[test]
-fn only_the_values_that_older_releases_reject_need_a_level() {
-    let mut control = Control::with_brokers(0);
-    control.ask(Request::RegisterNode(NewMember { level: 3, ..said(1, "host:7171") }));
-    control.create("t");
-    assert_eq!(rejection(&mut control, "t", &[OFF, ("local.retention.ms", "-2")], &[]), "");
-    for setting in [ON, ("local.retention.ms", "1")] {
-        assert_eq!(
-            rejection(&mut control, "t", &[setting], &[]),
-            Refusal::OldBroker { node: NodeId(1) }.to_string()
-        );
-    }
-}

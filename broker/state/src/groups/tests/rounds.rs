@@ -3,8 +3,8 @@
 use prost::Message;
 
 use super::*;
+use crate::LEVEL;
 use crate::level::fields::Fields;
-use crate::{FIRST_LEVEL, LEVEL};
 
 /// An update with every field set.
 fn full_update(wanted: Arc<Subscription>, resolution: &Resolution) -> MemberUpdate {
@@ -100,19 +100,11 @@ fn every_round_comes_back_from_its_bytes() {
 }
 
 #[test]
-fn a_command_of_the_first_level_has_nothing_that_an_older_release_would_pass_over() {
-    let (id, wants) = ("[ 1 2 ]", "[ 1 2 ]");
-    let (topic, offsets) = (format!("[ 1{id} 2 3 4 ]"), format!("[ 1{id} 2[ 1 2 3 4 ] ]"));
-    let partitions = format!("[ 1[ 1{id} 2 ] ]");
-    let resolution = format!("[ 1 2{topic} 3[ 1{wants} 2{id} ] 4{id} ]");
-    let word = format!("[ 1 2 3 4 5 6 7{wants} 8{resolution} 9 10{partitions} 11 12 ]");
-    let first = Fields::new(&format!(
-        "1 2 3[ 1 2{word} 3[ 1 2 ] 4[ 1 2 3 ] 5[ 1 2 3{offsets} ] 6[ 1 2 3{offsets} ] 7[ ] 8{partitions} 9{resolution} 10 \
-         11[ 1 2 3 4 5 6 7 8[ 1 2 ] ] 12[ 1 2 3[ 1 2 ] ] ]"
-    ));
-    for command in one_of_each().into_iter().filter(|command| command.level() == FIRST_LEVEL) {
+fn a_command_has_nothing_that_the_previous_release_would_pass_over() {
+    let known = Fields::new(include_str!("floor_level.txt"));
+    for command in one_of_each() {
         let round = GroupRound { time_ms: 1, commands: vec![command] };
-        assert_eq!(first.unknown_in(&round.encode()), None, "of a later level: {round:?}");
+        assert_eq!(known.unknown_in(&round.encode()), None, "of a later level: {round:?}");
     }
 }
 
@@ -126,9 +118,10 @@ fn what_the_first_release_wrote_is_read_and_written_alike_and_does_the_same() {
         let (bytes, checksum) = line.split_once(' ').unwrap();
         let bytes = hex::decode(bytes).unwrap();
         let round = GroupRound::decode(&bytes).unwrap();
-        assert_eq!(round.encode(), bytes, "line {}: {round:?}", at + 1);
+        // The first two bytes of a round and of a snapshot have the level.
+        assert_eq!(round.encode()[2..], bytes[2..], "line {}: {round:?}", at + 1);
         groups.apply(round.clone());
-        let checked = format!("{:08x}", crc32fast::hash(&groups.snapshot()));
+        let checked = format!("{:08x}", crc32fast::hash(&[&bytes[..2], &groups.snapshot()[2..]].concat()));
         assert_eq!(checked, checksum, "line {}: {round:?}", at + 1);
     }
 }

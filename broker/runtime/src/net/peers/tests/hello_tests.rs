@@ -29,6 +29,7 @@ async fn a_stranger_is_refused_and_told_why() {
     let other = bytes::Bytes::from_static(&[9; 16]);
     let cases = [
         (Hello { protocol: 0, ..good.clone() }, "peer protocol version 0 differs from 1"),
+        (Hello { accepts_probes: false, ..good.clone() }, "node 2 runs a release before 0.8.0"),
         (Hello { cluster_id: other.clone(), ..good.clone() }, "check cluster.seeds"),
         (Hello { cluster_id: bytes::Bytes::new(), ..good.clone() }, "has not joined a cluster"),
         (Hello { node_uuid: other.clone(), ..good.clone() }, "node 2 has the identity"),

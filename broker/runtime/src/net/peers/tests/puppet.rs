@@ -34,7 +34,8 @@ pub(super) fn hello(node: i32, boot: u128, class: Class) -> Hello {
         shards: 1,
         kafka_address: format!("kafka{node}:9092"),
         follower_fetching: false,
-        accepts_probes: false,
+        accepts_probes: true,
+        release: String::new(),
     }
 }
 
