@@ -15,7 +15,9 @@ mod groups;
 mod import;
 mod losses;
 mod move_rate;
+mod named_enum;
 mod nodes;
+mod options;
 mod placement;
 mod queue_delays;
 mod queue_state;
@@ -35,12 +37,14 @@ mod topic_use;
 mod transactions;
 mod users;
 
+use std::collections::BTreeMap;
+
 use caudal_proto::{methods, v1 as wire};
 
-pub use balancer::{BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait};
-pub use cluster::{
-    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ProblemReport, ReplicaState,
+pub use balancer::{
+    BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerState, BalancerStatus, BalancerWait,
 };
+pub use cluster::{ClusterDescription, NodeScrub, NodeState, Problem, ProblemReport};
 pub use credentials::Credential;
 pub use export::{ExportedBatches, TopicExport};
 pub use format_level::FormatLevel;
@@ -52,17 +56,18 @@ pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use losses::{HiddenTransaction, PartitionLosses};
 pub use move_rate::NodeMoveRate;
 pub use nodes::{Demotion, Removal};
-pub use placement::{PartitionPlacement, PinScope};
+pub use options::{GrowthOptions, MoveOptions, RunMode};
+pub use placement::{MoveReason, PartitionScope, PartitionState, Pin, PinScope, ReplicaState};
 pub use queue_delays::{WaitingJob, WaitingJobs};
 pub use queue_state::{
     Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding, QueueHolder, QueueList, QueueOffset,
     QueueOwner, QueuePartition, QueuePosition, QueueReport, QueueTopic, QueueTotals,
 };
 pub use queues::{QueueAlteration, QueueBuilder};
-pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
+pub use recovery::{Recovery, ReplicaCondition, ReplicaRemains};
 pub use redrive::{DeadLetter, Discarded, RedriveBuilder, Redriven};
 pub use remote::{
-    RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
+    PreviewDepth, RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
     RemoteVerification,
 };
 pub use remote_storage::PartitionStorage;
@@ -79,9 +84,8 @@ use crate::consumer::Isolation;
 use crate::error::Error;
 use crate::offsets;
 use crate::topic::{
-    BrokerDescription, ClusterDescription, ConfigChange, CreateOptions, CreatedTopic, DeletedTopic, Each,
-    EachPartition, ListedOffset, NewTopic, OffsetSpec, TopicAlteration, TopicDescription, TopicSummary,
-    TrimBefore, TrimmedPartition,
+    ConfigChange, CreateOptions, CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic,
+    OffsetSpec, TopicAlteration, TopicDescription, TopicSummary, TrimBefore, TrimmedPartition,
 };
 use crate::topic_wire as convert;
 
@@ -141,15 +145,16 @@ impl Admin {
         Ok(call.await?.results.into_iter().map(created).collect())
     }
 
-    /// Deletes topics. Each can fail on its own. With `validate_only`, returns what would be deleted.
+    /// Deletes topics. Each can fail on its own. With [`RunMode::ValidateOnly`], returns what would be deleted.
     ///
     /// # Errors
     /// Inner: `NotFound`, `Invalid`. Outer: the entire call failed.
     pub async fn delete_topics(
         &self,
         names: &[&str],
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Each<DeletedTopic>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::DeleteTopicsRequest { names: owned(names), validate_only };
         let call = self.client.call(methods::DELETE_TOPICS, request);
         Ok(call.await?.results.into_iter().map(convert::deleted).collect())
@@ -175,15 +180,16 @@ impl Admin {
         Ok(response.topics.into_iter().map(convert::description).collect())
     }
 
-    /// Changes the configuration of topics, and returns the changes. With `validate_only`, returns what would change.
+    /// Changes the configuration of topics, and returns the changes. With [`RunMode::ValidateOnly`], returns what would change.
     ///
     /// # Errors
     /// Inner: `NotFound`, `Invalid`, `Unsupported`. Outer: the entire call failed.
     pub async fn alter_topics(
         &self,
         alterations: Vec<TopicAlteration>,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Each<Vec<ConfigChange>>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::AlterTopicsRequest {
             topics: alterations.into_iter().map(convert::alteration).collect(),
             validate_only,
@@ -196,25 +202,25 @@ impl Admin {
     ///
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
-    pub async fn add_partitions(&self, name: &str, count: i32, validate_only: bool) -> Result<i32, Error> {
-        let name = name.to_owned();
-        self.grow(wire::AddPartitionsRequest { name, count, validate_only, ..Default::default() }).await
-    }
-
-    /// As [`Admin::add_partitions`], but only if the topic has `from` partitions, so that two callers cannot both add them.
-    ///
-    /// # Errors
-    /// Those of [`Admin::add_partitions`]; the request is rejected if the topic has another number of partitions.
-    pub async fn add_partitions_from(&self, name: &str, from: i32, count: i32) -> Result<i32, Error> {
-        let name = name.to_owned();
-        self.grow(wire::AddPartitionsRequest { name, count, from: Some(from), ..Default::default() }).await
-    }
-
-    async fn grow(&self, request: wire::AddPartitionsRequest) -> Result<i32, Error> {
+    pub async fn add_partitions(
+        &self,
+        name: &str,
+        count: i32,
+        options: impl Into<GrowthOptions>,
+    ) -> Result<i32, Error> {
+        let GrowthOptions { mode, expected_count } = options.into();
+        let validate_only = mode == RunMode::ValidateOnly;
+        let request = wire::AddPartitionsRequest {
+            name: name.to_owned(),
+            count,
+            validate_only,
+            from: expected_count,
+            ..Default::default()
+        };
         Ok(self.client.call(methods::ADD_PARTITIONS, request).await?.partitions)
     }
 
-    /// Moves the log start of one partition, or of all, forward. With `validate_only`, returns where it would be.
+    /// Moves the log start of one partition, or of all, forward. With [`RunMode::ValidateOnly`], returns where it would be.
     ///
     /// # Errors
     /// Inner: `OutOfRange` and others by partition. Outer: the entire call failed.
@@ -223,8 +229,9 @@ impl Admin {
         name: &str,
         partition: Option<i32>,
         before: TrimBefore,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<EachPartition<TrimmedPartition>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let before = match before {
             TrimBefore::Offset(offset) => wire::trim_topic_request::Before::BeforeOffset(offset),
             TrimBefore::TimestampMs(ms) => wire::trim_topic_request::Before::BeforeTimestampMs(ms),
@@ -273,23 +280,13 @@ impl Admin {
         Ok(topic.partitions.iter().map(|p| p.partition).collect())
     }
 
-    /// The cluster and its brokers.
+    /// The addresses at which clients reach the brokers, by node id.
     ///
     /// # Errors
     /// No broker could be reached.
-    pub async fn describe_cluster(&self) -> Result<ClusterDescription, Error> {
-        let response = self.client.get_metadata(Vec::new()).await?;
-        let brokers = response.brokers.into_iter().map(|b| BrokerDescription {
-            node_id: b.node_id,
-            address: b.address,
-            shards: b.shards,
-            version: b.version,
-        });
-        Ok(ClusterDescription {
-            cluster_id: response.cluster_id,
-            node_id: response.node_id,
-            brokers: brokers.collect(),
-        })
+    pub async fn broker_addresses(&self) -> Result<BTreeMap<i32, String>, Error> {
+        let brokers = self.client.get_metadata(Vec::new()).await?.brokers;
+        Ok(brokers.into_iter().map(|broker| (broker.node_id, broker.address)).collect())
     }
 }
 

@@ -1,9 +1,11 @@
 //! The arguments and results of the methods of [`Admin`](crate::Admin), by subject.
 
+pub use crate::admin::RunMode;
+
 /// Topics, partitions, their settings and their offsets.
 pub mod topics {
     pub use crate::admin::{
-        PartitionSize, PartitionState, PartitionUsage, ReplicaState, TopicBuilder, TopicSize,
+        GrowthOptions, PartitionScope, PartitionSize, PartitionState, ReplicaState, TopicBuilder, TopicSize,
     };
     pub use crate::topic::{
         ConfigChange, ConfigEntry, ConfigSource, CreateOptions, CreatedTopic, DeletedTopic, Each,
@@ -38,12 +40,11 @@ pub mod transactions {
 /// Brokers, health, the placement of replicas, and recovery.
 pub mod cluster {
     pub use crate::admin::{
-        BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, ClusterState,
-        Demotion, FormatLevel, HiddenTransaction, NodeMoveRate, NodeScrub, NodeState, PartitionLosses,
-        PartitionPlacement, PinScope, Problem, ProblemReport, Recovery, RecoveryDetails, RecoveryPlan,
-        Removal, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
+        BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerState, BalancerStatus,
+        BalancerWait, ClusterDescription, Demotion, FormatLevel, HiddenTransaction, MoveOptions, MoveReason,
+        NodeMoveRate, NodeScrub, NodeState, PartitionLosses, Pin, PinScope, Problem, ProblemReport, Recovery,
+        Removal, ReplicaCondition, ReplicaMove, ReplicaRemains, Replication, ReplicationProgress,
     };
-    pub use crate::topic::{BrokerDescription, ClusterDescription};
 }
 
 /// Users, credentials, ACLs and quotas.
@@ -58,17 +59,17 @@ pub mod access {
 /// Exports, imports and tiered storage.
 pub mod storage {
     pub use crate::admin::{
-        ExportedBatches, IMPORT_SOURCE, ImportedLog, PartitionStorage, RecoveredTopic, RejectedOffset,
-        RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics, RemoteVerification,
-        TopicExport, TopicImport,
+        ExportedBatches, IMPORT_SOURCE, ImportedLog, PartitionStorage, PreviewDepth, RecoveredTopic,
+        RejectedOffset, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
+        RemoteVerification, TopicExport, TopicImport,
     };
 }
 
 /// Subjects and schemas, for the methods of [`SchemaRegistry`](crate::SchemaRegistry).
 pub mod schemas {
     pub use crate::admin::schemas::{
-        ImportedSchemas, RegisteredSchema, RemoteSchemas, ResolvedSchema, SchemaCheck, SchemaDefinition,
-        SchemaExport, SchemaImport, SchemaIncompatibility, SchemaReference, SchemaRegistration,
-        SchemaSettings, SchemaSubject, SchemaVersion, SubjectList,
+        Deletion, ImportedSchemas, RegisteredSchema, RemoteSchemas, ResolvedSchema, SchemaCheck,
+        SchemaDefinition, SchemaExport, SchemaImport, SchemaIncompatibility, SchemaReference,
+        SchemaRegistration, SchemaSettings, SchemaSubject, SchemaVersion, SubjectList,
     };
 }

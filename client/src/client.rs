@@ -123,15 +123,7 @@ impl Client {
     /// [`ErrorKind::Invalid`] for an address that is not valid, [`ErrorKind::Unreachable`] if no broker responds,
     /// [`ErrorKind::Denied`] if the cluster needs a login: see [`Client::from_profile`].
     pub async fn connect(brokers: &str) -> Result<Client, Error> {
-        Client::with_config(ClientConfig::new(brokers)).await
-    }
-
-    /// Connects to a cluster.
-    ///
-    /// # Errors
-    /// See [`Client::connect`].
-    pub async fn with_config(config: ClientConfig) -> Result<Client, Error> {
-        ClientBuilder::new(config).connect().await
+        Client::builder(brokers).connect().await
     }
 
     /// Builds a client of the cluster to which any of these brokers belongs: set what differs from the defaults, then call

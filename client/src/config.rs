@@ -212,6 +212,7 @@ pub(crate) const SCHEMA_IDS_SKIPPED: i32 = 100_000;
 
 /// How to reach a cluster.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct ClientConfig {
     /// The first addresses to try, each as `HOST:PORT`. One that responds is enough.
     pub brokers: Vec<String>,
@@ -253,6 +254,7 @@ impl ClientConfig {
 
 /// When a record is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub enum Acks {
     /// When it is synced on a majority; for a topic with `durability=memory`, when it is written on a majority.
     #[default]
@@ -277,6 +279,7 @@ impl Acks {
 
 /// How a producer batches, sends and retries records.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct ProducerConfig {
     /// When a record is acknowledged.
     pub acks: Acks,
@@ -357,6 +360,7 @@ impl ProducerConfig {
 
 /// What a consumer does if its offset is not in the log (it was trimmed away, or is beyond the end).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub enum OutOfRange {
     /// Returns an error. The partition then stops until a seek.
     #[default]
@@ -369,6 +373,7 @@ pub enum OutOfRange {
 
 /// How a consumer fetches and buffers. [`ConsumerBuilder`](crate::ConsumerBuilder) has settings that are not in here.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct ConsumerConfig {
     /// How many bytes of fetched batches are held until the application takes them. A broker may exceed this by one batch.
     pub buffer_bytes: usize,

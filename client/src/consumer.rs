@@ -158,6 +158,7 @@ impl ConsumerBuilder {
 
 /// Which records of transactions a consumer gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub enum Isolation {
     /// Records outside transactions, and those of committed transactions. Reading waits where the oldest unfinished transaction
     /// of a partition begins, and that offset is also [`Start::End`].
@@ -169,6 +170,7 @@ pub enum Isolation {
 
 /// The place where reading starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Start {
     /// The first record of the log.
     Start,
@@ -186,6 +188,7 @@ pub enum Start {
 
 /// The ends of a partition, as its leader last reported them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Tail {
     /// The first offset that readers may see.
     pub log_start: i64,

@@ -23,6 +23,7 @@ use crate::record::Record;
 /// assert_eq!(group.name, "billing");
 /// ```
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct GroupConfig {
     /// The group's name, 1 to 249 bytes without control characters.
     pub name: String,
@@ -147,6 +148,7 @@ impl From<String> for GroupConfig {
 
 /// The strategy by which a group assigns partitions to its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Assignor {
     /// Evenly, with as few changes as possible. This is the default of a group.
     Sticky,
@@ -176,6 +178,7 @@ impl Assignor {
 /// assert_ne!(by_name, by_pattern);
 /// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Subscription {
     /// Topics by name.
     pub topics: BTreeSet<String>,
@@ -219,6 +222,7 @@ impl<T: Into<String>> From<Vec<T>> for Subscription {
 
 /// An offset to commit: where the group continues in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NewOffset {
     /// The topic's name.
     pub topic: String,

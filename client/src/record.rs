@@ -20,6 +20,7 @@ pub struct NewHeader<'a> {
 /// assert_eq!(record.partition, None);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NewRecord<'a> {
     /// The topic's name.
     pub topic: &'a str,
@@ -114,7 +115,8 @@ pub struct Header {
 }
 
 /// A record that was read. Its bytes are slices of its batch, so keeping one record keeps the whole batch in memory.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Record {
     /// The topic's name.
     pub topic: Arc<str>,

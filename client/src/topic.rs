@@ -9,6 +9,7 @@ pub type TopicId = uuid::Uuid;
 
 /// A topic to create. `None` means the broker's default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NewTopic {
     /// `[A-Za-z0-9._-]{1,249}`, except `.`, `..` and the names of the brokers' own topics.
     pub name: String,
@@ -61,11 +62,26 @@ pub struct CreatedTopic {
 
 /// Options for creating topics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CreateOptions {
     /// Only check the request, and change nothing.
     pub validate_only: bool,
     /// If the topic exists, this is a success.
     pub if_not_exists: bool,
+}
+
+impl CreateOptions {
+    /// Only checks the request, and returns what would be created.
+    #[must_use]
+    pub fn validate_only(self, validate_only: bool) -> Self {
+        CreateOptions { validate_only, ..self }
+    }
+
+    /// Accepts a topic that already exists.
+    #[must_use]
+    pub fn if_not_exists(self, if_not_exists: bool) -> Self {
+        CreateOptions { if_not_exists, ..self }
+    }
 }
 
 /// A deleted topic; in a dry run, one that would be deleted.
@@ -97,7 +113,8 @@ pub struct TopicSummary {
 }
 
 /// Everything about a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TopicDescription {
     /// The name.
     pub name: String,
@@ -130,9 +147,11 @@ pub struct PartitionCompaction {
 }
 
 /// The source of a configuration value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ConfigSource {
     /// The built-in default.
+    #[default]
     Default,
     /// The broker's configuration at the time when the topic was created.
     Broker,
@@ -141,7 +160,8 @@ pub enum ConfigSource {
 }
 
 /// A configuration value that applies.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConfigEntry {
     /// The key.
     pub key: String,
@@ -177,6 +197,7 @@ pub struct PartitionDescription {
 
 /// A change of a topic's configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TopicAlteration {
     /// The topic.
     pub name: String,
@@ -219,6 +240,7 @@ pub struct ConfigChange {
 
 /// Which records to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum TrimBefore {
     /// All records before this offset, which may be at most the high watermark.
     Offset(i64),
@@ -240,6 +262,7 @@ pub struct TrimmedPartition {
 
 /// Which offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum OffsetSpec {
     /// The first offset that readers may see.
     Start,
@@ -266,29 +289,3 @@ pub type Each<T> = Vec<(String, Result<T, Error>)>;
 
 /// The results for several partitions. Each can fail on its own.
 pub type EachPartition<T> = Vec<(i32, Result<T, Error>)>;
-
-/// A cluster, as clients see it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ClusterDescription {
-    /// The random id that the cluster got when it was created.
-    pub cluster_id: String,
-    /// The broker that responded.
-    pub node_id: i32,
-    /// All brokers.
-    pub brokers: Vec<BrokerDescription>,
-}
-
-/// A broker, as clients see it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct BrokerDescription {
-    /// The partition number.
-    pub node_id: i32,
-    /// `HOST:PORT` of its gRPC listener.
-    pub address: String,
-    /// The number of shards: threads that handle partitions.
-    pub shards: u32,
-    /// Its version.
-    pub version: String,
-}

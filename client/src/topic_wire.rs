@@ -36,8 +36,8 @@ pub(crate) fn alteration(alteration: TopicAlteration) -> wire::TopicAlteration {
     }
 }
 
-/// A topic that exists or was created. If the request was `only_validated`, a new topic has no id, although older brokers
-/// return one.
+/// A topic that exists or was created. If the request was `only_validated`, a new topic has no id, although the broker
+/// returns one.
 pub(crate) fn created(
     result: wire::CreateTopicResult,
     only_validated: bool,

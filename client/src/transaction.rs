@@ -56,7 +56,7 @@ impl TransactionalProducerBuilder {
     /// Takes the transactional id over. This aborts the open transaction of its previous producer, and fences that producer.
     ///
     /// # Errors
-    /// `Invalid` for an id or a timeout outside its range; `Denied`; `Unsupported` if a broker is too old; or the call failed.
+    /// `Invalid` for an id or a timeout outside its range; `Denied`; or the call failed.
     pub async fn build(self) -> Result<TransactionalProducer, Error> {
         let TransactionalProducerBuilder { client, id, timeout, codec } = self;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);

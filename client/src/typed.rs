@@ -91,7 +91,7 @@ impl SchemaRegistry {
     }
 
     async fn load(&self, subject: &str, version: Option<i32>, layout: Layout) -> Result<RecordSchema, Error> {
-        let found = self.by_subject(subject, version, false).await.map_err(|error| match error.kind() {
+        let found = self.by_subject(subject, version).await.map_err(|error| match error.kind() {
             ErrorKind::NotFound => {
                 error.followed_by("register the schema first, for example with `caudal schema register`")
             }

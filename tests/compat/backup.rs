@@ -34,7 +34,7 @@ async fn state(site: &Site) -> Value {
         let settings: Value = topic.configs.into_iter().map(|config| (config.key, config.value)).collect();
         topics[name] = json!({"records": site.records(name), "settings": settings});
     }
-    let jobs = admin.describe_queue_with_finished("jobs").await.unwrap();
+    let jobs = admin.export_queue("jobs").await.unwrap();
     let progress =
         jobs.partitions.iter().map(|one| format!("{} except {:?}", one.start_offset, one.finished));
     let mut users = site.json("user list")["users"].take();

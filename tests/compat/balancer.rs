@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use caudal_client::administration::cluster::Pin;
+use caudal_client::administration::topics::PartitionScope;
 use caudal_proto::v1::ThrottleMovesRequest;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use serde_json::{Value, json};
@@ -20,14 +22,14 @@ fn start(directory: &Path, stage: &str) -> Site {
 
 async fn state(site: &Site) -> Value {
     let (status, admin) = (site.json("cluster balancer status"), site.client().await.admin());
-    let placements = admin.partition_placements(Some("orders"), false).await.unwrap();
+    let placements = admin.partition_states(PartitionScope::Topic("orders")).await.unwrap();
     json!({
         "mode": status["mode"],
         "paused": status["paused"],
         "dead_after_ms": status["dead_after_ms"],
         "bytes_per_second": status["bytes_per_second"],
-        "pins": placements.into_iter().map(|placement| placement.pin).collect::<Value>(),
-        "name": admin.cluster_state().await.unwrap().nodes[0].name,
+        "pins": placements.into_iter().map(|placement| placement.pin.map(Pin::name)).collect::<Value>(),
+        "name": admin.describe_cluster().await.unwrap().nodes[0].name,
     })
 }
 

@@ -161,7 +161,7 @@ async fn queues(admin: &Admin, lines: &mut Vec<String>) {
     let listing = async || wait::that(admin.list_queues(false).await?, |list| list.errors.is_empty());
     for listed in wait::until_async("every coordinator lists its queues", listing).await.queues {
         let name = &listed.queue.name;
-        let described = admin.describe_queue_with_finished(name).await.unwrap();
+        let described = admin.export_queue(name).await.unwrap();
         let queue = &described.queue;
 
         let topics: Vec<_> = queue.topics.iter().map(|topic| &topic.topic).collect();

@@ -16,7 +16,7 @@ use std::fmt::Write;
 
 use bytes::Bytes;
 use caudal_client::administration::groups::GroupSummary;
-use caudal_client::administration::topics::{PartitionState, TopicDescription};
+use caudal_client::administration::topics::{PartitionScope, PartitionState, TopicDescription};
 use caudal_client::{Admin, Client};
 use caudal_harness::wait;
 use caudal_proto::batch::{self, Header};
@@ -46,9 +46,9 @@ pub(crate) async fn of(brokers: &Brokers) -> Vec<String> {
     let admin = client.admin();
     let mut lines = Vec::new();
     groups(&admin, &mut lines).await;
-    for placement in admin.partition_placements(None, false).await.unwrap() {
-        let PartitionState { topic, partition, .. } = &placement.state;
-        lines.extend(placement.pin.iter().map(|pin| format!("topic {topic}:{partition} pin={pin}")));
+    for placement in admin.partition_states(PartitionScope::UserTopics).await.unwrap() {
+        let PartitionState { topic, partition, .. } = &placement;
+        lines.extend(placement.pin.iter().map(|pin| format!("topic {topic}:{partition} pin={}", pin.name())));
     }
     for summary in admin.list_topics(false).await.unwrap() {
         let (_, topic) = admin.describe_topics(&[&summary.name]).await.unwrap().remove(0);

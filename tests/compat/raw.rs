@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use caudal_client::Client;
-use caudal_client::administration::topics::OffsetSpec;
+use caudal_client::administration::topics::{OffsetSpec, PartitionScope};
 use caudal_harness::wait;
 use caudal_proto::batch;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
@@ -47,9 +47,9 @@ impl Place<'_> {
 
     async fn leader(&self, client: &Client) -> Option<Channel> {
         let admin = client.admin();
-        let partitions = admin.partition_states(Some(self.topic), false).await.unwrap();
+        let partitions = admin.partition_states(PartitionScope::Topic(self.topic)).await.unwrap();
         let node = partitions.iter().find(|found| found.partition == self.partition)?.leader_node?;
-        let nodes = admin.cluster_state().await.unwrap().nodes;
+        let nodes = admin.describe_cluster().await.unwrap().nodes;
         let address = nodes.into_iter().find(|found| found.node_id == node)?.address;
         Channel::from_shared(format!("http://{address}")).unwrap().connect().await.ok()
     }

@@ -1,5 +1,6 @@
 //! An address is no identity: another cluster may listen where a broker says that it does.
 
+use caudal_client::administration::topics::PartitionScope;
 use caudal_client::{ErrorKind, NewRecord};
 use caudal_harness::{Fixture, port, wait};
 use caudal_proto::rpc::CLUSTER_ID_HEADER;
@@ -68,10 +69,10 @@ async fn a_client_follows_a_new_cluster_only_at_a_configured_address_and_only_wi
     assert_eq!(new.ok("consume t -e"), "x\n");
 
     // While its own cluster responds, a configured address of another is not used.
-    let error = both.admin().partition_usage(Some(&address)).await.unwrap_err();
+    let error = both.admin().partition_states(PartitionScope::UserTopicsAt(&address)).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unreachable && error.message().contains("grpc.advertise"), "{error}");
     // Nor while it is merely slow.
     kept.pause().unwrap();
-    let error = both.admin().partition_usage(Some(&address)).await.unwrap_err();
+    let error = both.admin().partition_states(PartitionScope::UserTopicsAt(&address)).await.unwrap_err();
     assert!(error.message().contains("grpc.advertise"), "{error}");
 }

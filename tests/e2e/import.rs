@@ -90,8 +90,7 @@ async fn only_the_importer_changes_the_log_until_the_import_is_finished() {
     let mut trimmed = admin.trim_topic("t", None, TrimBefore::Offset(6), false).await.unwrap();
     assert_eq!(rejection(trimmed.remove(0).1), Some(Reason::ImportMode));
     let alter = async |key: &str, value: &str| {
-        let set = [(key.to_owned(), value.to_owned())].into();
-        let alteration = TopicAlteration { name: "t".into(), set, unset: Vec::new() };
+        let alteration = TopicAlteration::new("t").set(key, value);
         admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1
     };
     assert_eq!(rejection(alter(IMPORT_SOURCE, "other").await), Some(Reason::InvalidConfigValue));

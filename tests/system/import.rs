@@ -24,7 +24,7 @@ async fn imported_group_offsets_never_replace_one_that_was_committed_here() {
         assert_eq!([import(group, 50).await, import(group, 40).await], [None, None]);
     }
     assert_eq!(import("a", 51).await, Some(Reason::OffsetOutOfRange));
-    let topics = vec![TopicPartitions { topic: "t".into(), partitions: vec![0] }];
+    let topics = vec![TopicPartitions::new("t", vec![0])];
     admin.seek_group("b", SeekTo::Offset(45), topics, false).await.unwrap();
     assert_eq!(import("b", 41).await, Some(Reason::OffsetCommitted));
     admin.finish_import(&["t"]).await.unwrap();

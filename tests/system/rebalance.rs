@@ -1,5 +1,6 @@
 //! `caudal cluster rebalance` fills a new broker without losing a record, and can be cancelled, killed and run again.
 
+use caudal_client::administration::cluster::MoveOptions;
 use std::sync::{Arc, Mutex};
 
 use caudal_harness::{Cluster, Fixture, Process, Signal, wait};
@@ -223,7 +224,7 @@ async fn a_move_finishes_although_its_partition_is_written_faster_than_its_rate(
     let target = if leader() == 1 { 2 } else { 1 };
 
     let admin = sdk::connect(&cluster).await.admin();
-    admin.move_partition_at_rate("busy", 0, &[target], RATE_KIB * 1024).await.unwrap();
+    admin.move_partition("busy", 0, &[target], MoveOptions::at_rate(RATE_KIB * 1024)).await.unwrap();
     wait::until("the new replica leads", || {
         cluster.input(&records).ok("produce busy");
         written.push_str(&records);

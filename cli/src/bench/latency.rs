@@ -82,7 +82,11 @@ async fn measure(
     let received = Arc::new(AtomicU64::new(0));
     let load = Load {
         client: context.client.clone(),
-        producer: ProducerConfig { acks: args.acks, linger: args.linger, ..ProducerConfig::default() },
+        producer: {
+            let mut producer = ProducerConfig::default();
+            (producer.acks, producer.linger) = (args.acks, args.linger);
+            producer
+        },
         topic: topic.name.clone(),
         pool: pool.clone(),
         pace: Pace::new(args.rate, 1),

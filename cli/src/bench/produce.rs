@@ -136,13 +136,11 @@ fn load(
     acknowledged: &Arc<AtomicU64>,
 ) -> Load {
     let linger = if args.in_flight == Some(1) { Duration::ZERO } else { LINGER_DEFAULT };
-    let producer = ProducerConfig {
-        acks: args.acks,
-        codec: args.compression,
-        linger: args.linger.unwrap_or(linger),
-        batch_bytes: usize::try_from(args.batch).unwrap_or(usize::MAX),
-        ..ProducerConfig::default()
-    };
+    let mut producer = ProducerConfig::default();
+    producer.acks = args.acks;
+    producer.codec = args.compression;
+    producer.linger = args.linger.unwrap_or(linger);
+    producer.batch_bytes = usize::try_from(args.batch).unwrap_or(usize::MAX);
     Load {
         client: context.client.clone(),
         producer,

@@ -136,8 +136,8 @@ async fn fill(client: &Client, args: &Args, topic: &str, pool: &Pool) -> Result<
     for sequence in 0..args.backlog() {
         pool.fill(0, sequence, 0, &mut value);
         let key = args.keys.map(|keys| (sequence % keys).to_string());
-        let record =
-            NewRecord { key: key.as_deref().map(str::as_bytes), ..NewRecord::to(topic).value(&value) };
+        let mut record = NewRecord::to(topic).value(&value);
+        record.key = key.as_deref().map(str::as_bytes);
         drop(producer.send(record).await?);
     }
     Ok(producer.close().await?)

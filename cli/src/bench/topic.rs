@@ -39,7 +39,9 @@ impl BenchTopic {
                 let name = format!("caudal-bench-{run:08x}");
                 let configs = spec.configs.into_iter().map(|pair| (pair.key, pair.value)).collect();
                 let (partitions, replicas) = (spec.partitions, spec.replicas);
-                admin.create_topic(NewTopic { name: name.clone(), partitions, replicas, configs }).await?;
+                let mut topic = NewTopic::new(&name);
+                (topic.partitions, topic.replicas, topic.configs) = (partitions, replicas, configs);
+                admin.create_topic(topic).await?;
                 (name, true)
             }
         };

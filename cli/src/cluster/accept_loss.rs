@@ -115,8 +115,7 @@ fn check_nothing_is_lost(losses: &PartitionLosses) -> Result<(), Failure> {
         )));
     }
     if !losses.silent_nodes.is_empty() {
-        let message =
-            "some replicas could not be asked: start their brokers, or upgrade those of an earlier release";
+        let message = "some replicas could not be asked: start their brokers";
         return Err(Failure::new(Code::Partly, message));
     }
     Ok(())

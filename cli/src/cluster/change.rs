@@ -1,7 +1,8 @@
 //! `caudal cluster move`, `move-cancel`, `transfer-leader`, `balance`, `drain`, `undrain`.
 
-use caudal_client::administration::cluster::ClusterState;
-use caudal_client::administration::topics::PartitionState;
+use caudal_client::administration::RunMode;
+use caudal_client::administration::cluster::ClusterDescription;
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};
@@ -117,10 +118,10 @@ pub(super) async fn run_move(context: &Context, args: MoveArgs) -> Result<(), Fa
     let admin = context.connect().await?.admin();
     let (TopicPartition { topic, partition }, to) = (&args.place, numbers(&args.to));
     if args.dry_run || !args.yes {
-        admin.move_partition(topic, *partition, &args.to, true).await?;
+        admin.move_partition(topic, *partition, &args.to, RunMode::ValidateOnly).await?;
     }
-    // The move itself needs no permission to describe the cluster.
-    let nodes = admin.cluster_state().await.map(|state| state.nodes).unwrap_or_default();
+    // The warning is optional, so a failure here does not prevent the move.
+    let nodes = admin.describe_cluster().await.map(|state| state.nodes).unwrap_or_default();
     for node in nodes.iter().filter(|it| !it.up && args.to.contains(&it.node_id)).map(|it| it.node_id) {
         context.note(&format!(
             "warning: node {node} is down: the move waits for it, and gets another broker if it is removed or counts as dead"
@@ -130,7 +131,7 @@ pub(super) async fn run_move(context: &Context, args: MoveArgs) -> Result<(), Fa
         return say(context, true, format!("{topic}:{partition} can be moved to nodes {to}"));
     }
     confirm(&format!("move the replicas of {topic}:{partition} to nodes {to}"), args.yes)?;
-    admin.move_partition(topic, *partition, &args.to, false).await?;
+    admin.move_partition(topic, *partition, &args.to, RunMode::Apply).await?;
     say(
         context,
         false,
@@ -165,7 +166,7 @@ struct Transfer {
 }
 
 /// Partitions that are not led by their preferred leader, although it could lead them.
-fn transfers(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Transfer> {
+fn transfers(cluster: &ClusterDescription, partitions: &[PartitionState]) -> Vec<Transfer> {
     let able = |node: i32| {
         cluster
             .nodes
@@ -175,7 +176,7 @@ fn transfers(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Trans
     let transfer = |state: &PartitionState| {
         let (first, from) = (state.replicas.first()?, state.leader_node?);
         let meant = first.node_id != from && first.voter && first.in_step && able(first.node_id);
-        (meant && state.moving_to.is_empty()).then(|| Transfer {
+        (meant && (state.moving_to.is_empty() || state.is_balancing())).then(|| Transfer {
             topic: state.topic.clone(),
             partition: state.partition,
             from,
@@ -187,7 +188,10 @@ fn transfers(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Trans
 
 pub(super) async fn run_balance(context: &Context, args: BalanceArgs) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let wanted = transfers(&admin.cluster_state().await?, &admin.partition_states(None, false).await?);
+    let wanted = transfers(
+        &admin.describe_cluster().await?,
+        &admin.partition_states(PartitionScope::UserTopics).await?,
+    );
     let mut tally = Tally::default();
     for transfer in wanted.iter().filter(|_| !args.dry_run) {
         let answer = admin.transfer_leader(&transfer.topic, transfer.partition, transfer.to).await;
@@ -224,7 +228,6 @@ pub(super) async fn run_drain(context: &Context, node: i32, drain: bool) -> Resu
 #[cfg(test)]
 mod tests {
     use caudal_client::administration::cluster::NodeState;
-    use caudal_client::administration::topics::ReplicaState;
 
     use super::*;
 
@@ -235,17 +238,13 @@ mod tests {
             (node.node_id, node.up, node.draining) = (node_id, up, draining);
             node
         };
-        let mut cluster = ClusterState::default();
+        let mut cluster = ClusterDescription::default();
         cluster.nodes = vec![node(1, true, false), node(2, false, false), node(3, true, true)];
-        let state = |partition, first, in_step, leader_node| PartitionState {
-            topic: "t".into(),
-            partition,
-            leader_node,
-            leader_epoch: 1,
-            replicas: vec![ReplicaState { node_id: first, replica_id: 9, voter: true, in_step }],
-            high_watermark: 0,
-            moving_to: Vec::new(),
-            closed: String::new(),
+        let state = |partition, first, in_step, leader_node| {
+            let mut state = crate::cluster::layout::partition_on(&[first]);
+            (state.partition, state.replicas[0].in_step, state.leader_node) =
+                (partition, in_step, leader_node);
+            state
         };
         let states = [
             state(0, 1, true, Some(2)),

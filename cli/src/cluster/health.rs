@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use caudal_client::administration::cluster::{ClusterState, FormatLevel, ProblemReport};
-use caudal_client::administration::topics::{PartitionState, ReplicaState};
-use caudal_client::{Admin, ErrorKind};
+use caudal_client::Admin;
+use caudal_client::administration::cluster::{ClusterDescription, FormatLevel};
+use caudal_client::administration::topics::{PartitionScope, PartitionState, ReplicaState};
 use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
 use caudal_proto::v1;
@@ -23,9 +23,6 @@ const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
 /// If each of this many checks finds other problems, those of the last one are reported.
 const LOOKS_MAX: usize = 5;
-
-/// The first format level that `caudal cluster upgrade` can activate.
-const UPGRADE_LEVEL: u32 = 4;
 
 const EXAMPLES: &str = "Examples:
   caudal cluster health
@@ -64,7 +61,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let notes: Vec<Problem> = problems.extract_if(.., |problem| problem.is_note()).collect();
     let (mut warnings, problems) = without_harm(problems);
     if cluster.nodes.iter().all(|node| node.up) {
-        warnings.extend(cluster.format_level.and_then(inactive_level));
+        warnings.extend(inactive_level(cluster.format_level));
     }
     if problems.is_empty() {
         warnings.extend(restore_warnings(&admin).await);
@@ -114,14 +111,12 @@ fn rows(problems: &[Problem]) -> Vec<[String; 3]> {
     groups.into_iter().map(row).collect()
 }
 
-/// Brokers do not report this, because the CLI of an older release would take an unknown kind for a problem.
 fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<Problem> {
     let text = format!(
         "level {active} is active, and every broker supports {supported}: once you no longer need to \
          downgrade, run `caudal cluster upgrade`"
     );
-    (active < supported && supported >= UPGRADE_LEVEL)
-        .then(|| health::warning("format-level", "cluster".to_owned(), text))
+    (active < supported).then(|| health::warning("format-level", "cluster".to_owned(), text))
 }
 
 /// Describing topics can wait for brokers that are down, so only an otherwise healthy cluster is checked.
@@ -165,11 +160,11 @@ fn without_harm(found: Vec<Problem>) -> (Vec<Problem>, Vec<Problem>) {
 }
 
 /// The present state of the cluster, and its problems.
-async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<Problem>), Failure> {
-    let cluster = admin.cluster_state().await?;
-    let partitions = admin.partition_states(None, true).await?;
+async fn look(admin: &Admin) -> Result<(ClusterDescription, Vec<PartitionState>, Vec<Problem>), Failure> {
+    let cluster = admin.describe_cluster().await?;
+    let partitions = admin.partition_states(PartitionScope::All).await?;
     let mut problems = problems(&cluster, &partitions);
-    let reported = report(admin).await?;
+    let reported = admin.problem_report().await?;
     health::add_reported(&mut problems, reported.problems.into_iter().map(to_wire));
     problems.extend(health::reported_warnings(reported.warnings.into_iter().map(to_wire)));
     health::remove_unreliable(&mut problems);
@@ -196,24 +191,8 @@ fn to_wire(one: caudal_client::administration::cluster::Problem) -> v1::Problem 
     v1::Problem { node_id: one.node_id, kind: one.kind, subject: one.subject, text: one.text }
 }
 
-/// The problems that brokers have found on themselves.
-pub(crate) async fn told(
-    admin: &Admin,
-) -> Result<Vec<caudal_client::administration::cluster::Problem>, caudal_client::Error> {
-    Ok(report(admin).await?.problems)
-}
-
-/// Everything that brokers report about themselves.
-pub(super) async fn report(admin: &Admin) -> Result<ProblemReport, caudal_client::Error> {
-    match admin.problem_report().await {
-        // A broker of an earlier release does not report problems.
-        Err(error) if error.kind() == ErrorKind::Unsupported => Ok(ProblemReport::default()),
-        told => told,
-    }
-}
-
 /// The problems and notes that show in the state of the brokers and partitions.
-fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Problem> {
+fn problems(cluster: &ClusterDescription, partitions: &[PartitionState]) -> Vec<Problem> {
     let nodes = cluster.nodes.iter().map(|node| v1::NodeDescription {
         node_id: node.node_id,
         address: node.address.clone(),
@@ -240,7 +219,8 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
         leader_epoch: state.leader_epoch,
         replicas: state.replicas.iter().map(replica).collect(),
         high_watermark: state.high_watermark,
-        moving_to: state.moving_to.clone(),
+        // Automatic balancing is not a problem.
+        moving_to: if state.is_balancing() { Vec::new() } else { state.moving_to.clone() },
         closed: state.closed.clone(),
         ..Default::default()
     });
@@ -253,7 +233,7 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::administration::cluster::NodeState;
+    use caudal_client::administration::cluster::{MoveReason, NodeState};
     use caudal_display::health::problem;
 
     use super::*;
@@ -276,32 +256,21 @@ mod tests {
         node
     }
 
-    fn cluster(nodes: Vec<NodeState>) -> ClusterState {
-        let mut cluster = ClusterState::default();
+    fn cluster(nodes: Vec<NodeState>) -> ClusterDescription {
+        let mut cluster = ClusterDescription::default();
         (cluster.control_leader, cluster.node_id, cluster.nodes) = (Some(1), 1, nodes);
         cluster
     }
 
     fn partition(in_step: &[bool]) -> PartitionState {
-        let replicas = (1..).zip(in_step).map(|(node_id, in_step)| ReplicaState {
-            node_id,
-            replica_id: node_id as u64,
-            voter: true,
-            in_step: *in_step,
-        });
-        PartitionState {
-            topic: "t".into(),
-            partition: 3,
-            leader_node: Some(1),
-            leader_epoch: 6,
-            replicas: replicas.collect(),
-            high_watermark: 0,
-            moving_to: Vec::new(),
-            closed: String::new(),
+        let mut state = crate::cluster::layout::partition_on(&[1, 2, 3][..in_step.len()]);
+        for (replica, in_step) in state.replicas.iter_mut().zip(in_step) {
+            replica.in_step = *in_step;
         }
+        state
     }
 
-    fn kinds(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<String> {
+    fn kinds(cluster: &ClusterDescription, partitions: &[PartitionState]) -> Vec<String> {
         problems(cluster, partitions).into_iter().map(|problem| problem.kind).collect()
     }
 
@@ -320,6 +289,13 @@ mod tests {
     #[test]
     fn a_cluster_in_which_all_is_well_has_no_problem() {
         assert_eq!(kinds(&cluster(vec![node(1), node(2)]), &[partition(&[true, true])]), [] as [&str; 0]);
+    }
+
+    #[test]
+    fn a_move_for_automatic_balancing_is_not_a_problem() {
+        let mut state = partition(&[true, true]);
+        (state.moving_to, state.move_reason) = (vec![1, 3], Some(MoveReason::Balance));
+        assert_eq!(kinds(&cluster(vec![node(1), node(2), node(3)]), &[state]), [] as [&str; 0]);
     }
 
     #[test]
@@ -363,9 +339,13 @@ mod tests {
     #[test]
     fn a_dead_broker_takes_one_row_and_its_unavailable_partitions_another() {
         let mut nodes = cluster(vec![down(1), node(2), node(3)]);
-        let replicated = PartitionState { leader_node: Some(2), ..partition(&[false, true, true]) };
-        // As an older broker reports them: with their last leader.
-        let sole = (0..5).map(|number| PartitionState { partition: number, ..partition(&[true]) });
+        let mut replicated = partition(&[false, true, true]);
+        replicated.leader_node = Some(2);
+        let sole = (0..5).map(|number| {
+            let mut state = partition(&[false]);
+            (state.partition, state.leader_node) = (number, None);
+            state
+        });
         let partitions: Vec<_> = vec![replicated; 7].into_iter().chain(sole).collect();
 
         let found = problems(&nodes, &partitions);
@@ -389,9 +369,12 @@ mod tests {
     fn each_thing_that_is_not_well_is_named() {
         let mut gone = cluster(vec![node(1), down(2), draining(3)]);
         gone.control_leader = None;
-        let leaderless = PartitionState { leader_node: None, ..partition(&[false]) };
-        let moving = PartitionState { moving_to: vec![1, 4], ..partition(&[true]) };
-        let closed = PartitionState { closed: "damaged".into(), ..partition(&[true]) };
+        let mut leaderless = partition(&[false]);
+        leaderless.leader_node = None;
+        let mut moving = partition(&[true]);
+        moving.moving_to = vec![1, 4];
+        let mut closed = partition(&[true]);
+        closed.closed = "damaged".into();
         let states = [partition(&[true, false, false]), leaderless, moving, closed];
         assert_eq!(
             kinds(&gone, &states),

@@ -1,5 +1,6 @@
 //! `caudal cluster info`.
 
+use caudal_client::administration::topics::PartitionScope;
 use serde::Serialize;
 
 use crate::context::Context;
@@ -23,13 +24,13 @@ struct Document {
     nodes_up: usize,
     partitions: usize,
     answered_by: i32,
-    format_level: Option<u32>,
+    format_level: u32,
 }
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let state = admin.cluster_state().await?;
-    let partitions = admin.partition_states(None, false).await?.len();
+    let state = admin.describe_cluster().await?;
+    let partitions = admin.partition_states(PartitionScope::UserTopics).await?.len();
     let document = Document {
         nodes: state.nodes.len(),
         nodes_up: state.nodes.iter().filter(|node| node.up).count(),
@@ -37,7 +38,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         control_leader: state.control_leader,
         partitions,
         answered_by: state.node_id,
-        format_level: state.format_level.map(|level| level.active),
+        format_level: state.format_level.active,
     };
     if context.json {
         return context.print_json(&document);
@@ -48,9 +49,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     table.row(["controller".to_owned(), leader]);
     table.row(["nodes".to_owned(), format!("{} ({} up)", document.nodes, document.nodes_up)]);
     table.row(["partitions".to_owned(), document.partitions.to_string()]);
-    if let Some(level) = document.format_level {
-        table.row(["format level".to_owned(), level.to_string()]);
-    }
+    table.row(["format level".to_owned(), document.format_level.to_string()]);
     table.row(["reported by node".to_owned(), document.answered_by.to_string()]);
     context.print_table(&table)
 }

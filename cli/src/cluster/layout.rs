@@ -4,31 +4,22 @@ use std::collections::BTreeMap;
 
 use caudal_broker_balancer::Disk;
 use caudal_broker_balancer::plan::{Broker, Partition};
-use caudal_client::administration::cluster::{BalancerStatus, NodeState, PartitionPlacement};
-use caudal_client::administration::topics::{PartitionState, PartitionUsage};
+use caudal_client::administration::cluster::{BalancerStatus, NodeState, Pin};
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use caudal_client::{Admin, ErrorKind};
 
 use crate::failure::Failure;
 
-/// A partition, with the size of its largest replica.
-pub(super) struct SizedPartition {
-    pub(super) placement: PartitionPlacement,
-    pub(super) bytes: u64,
-}
-
-impl SizedPartition {
-    /// A partition that is moving counts where it will be.
-    pub(super) fn for_planner(&self, respects_pins: bool) -> Partition {
-        let state = &self.placement.state;
-        let (is_moving, pin) =
-            (!state.moving_to.is_empty(), self.placement.pin.as_deref().filter(|_| respects_pins));
-        Partition {
-            replicas: if is_moving { state.moving_to.clone() } else { nodes_of(state) },
-            bytes: self.bytes,
-            is_fixed: is_moving || pin == Some("replicas"),
-            keeps_leader: pin == Some("leader"),
-            ..Partition::default()
-        }
+/// A partition that is moving counts where it will be.
+pub(super) fn for_planner(state: &PartitionState, respects_pins: bool) -> Partition {
+    let is_moving = !state.moving_to.is_empty();
+    let pin = state.pin.filter(|_| respects_pins);
+    Partition {
+        replicas: if is_moving { state.moving_to.clone() } else { nodes_of(state) },
+        bytes: state.bytes,
+        is_fixed: is_moving || pin == Some(Pin::Replicas),
+        keeps_leader: pin == Some(Pin::Leader),
+        ..Partition::default()
     }
 }
 
@@ -50,28 +41,44 @@ pub(super) fn brokers(nodes: &[NodeState], status: Option<&BalancerStatus>) -> V
     brokers.collect()
 }
 
-/// Asks these brokers, since each knows only the sizes of its own replicas. Internal partitions count as empty.
+/// The partitions, each with the size of its largest replica on these brokers. Internal partitions count as empty.
 pub(super) async fn partitions(
     admin: &Admin,
     nodes: &[NodeState],
-    internal: bool,
-) -> Result<Vec<SizedPartition>, Failure> {
+    scope: PartitionScope<'_>,
+) -> Result<Vec<PartitionState>, Failure> {
     let mut sizes = BTreeMap::<(String, i32), u64>::new();
     for node in nodes {
-        let replicas = admin.partition_usage(Some(&node.address)).await.map_err(|error| {
-            let need = if error.kind() == ErrorKind::Unreachable { "all brokers must be up: " } else { "" };
-            Failure::from(error).about(format_args!("{need}cannot get the sizes on node {}", node.node_id))
-        })?;
-        for PartitionUsage { state, bytes, .. } in replicas {
-            let largest = sizes.entry((state.topic, state.partition)).or_default();
+        let replicas =
+            admin.partition_states(PartitionScope::UserTopicsAt(&node.address)).await.map_err(|error| {
+                let need =
+                    if error.kind() == ErrorKind::Unreachable { "all brokers must be up: " } else { "" };
+                Failure::from(error)
+                    .about(format_args!("{need}cannot get the sizes on node {}", node.node_id))
+            })?;
+        for PartitionState { topic, partition, bytes, .. } in replicas {
+            let largest = sizes.entry((topic, partition)).or_default();
             *largest = bytes.max(*largest);
         }
     }
     // From the broker that will be polled, so that no later state is older than this one.
-    let placements = admin.partition_placements(None, internal).await?.into_iter();
-    let sized = placements.filter(|it| it.state.topic != "__control").map(|placement| {
-        let key = (placement.state.topic.clone(), placement.state.partition);
-        SizedPartition { bytes: sizes.get(&key).copied().unwrap_or_default(), placement }
-    });
-    Ok(sized.collect())
+    let mut states = admin.partition_states(scope).await?;
+    states.retain(|state| state.topic != "__control");
+    for state in &mut states {
+        state.bytes = sizes.get(&(state.topic.clone(), state.partition)).copied().unwrap_or_default();
+    }
+    Ok(states)
+}
+
+/// Partition 0 of topic `t`, with replicas in sync on these brokers, of which the first leads.
+#[cfg(test)]
+pub(super) fn partition_on(nodes: &[i32]) -> PartitionState {
+    let mut state = PartitionState::default();
+    state.topic = "t".into();
+    state.leader_node = nodes.first().copied();
+    state.replicas.resize_with(nodes.len(), Default::default);
+    for (replica, &node) in state.replicas.iter_mut().zip(nodes) {
+        (replica.node_id, replica.voter, replica.in_step) = (node, true, true);
+    }
+    state
 }

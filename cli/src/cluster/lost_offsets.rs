@@ -1,5 +1,6 @@
 //! `caudal cluster recover` for a compacted partition that has a leader, and offsets that no replica has.
 
+use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::HiddenTransaction;
 use caudal_client::{Admin, Error, ErrorKind};
 use serde::Serialize;
@@ -32,23 +33,19 @@ pub(super) async fn run(
     intact: Error,
 ) -> Result<(), Failure> {
     let TopicPartition { topic, partition } = place;
-    let mut lost = match admin.skip_lost_offsets(topic, *partition, true).await {
+    let mut lost = match admin.skip_lost_offsets(topic, *partition, RunMode::ValidateOnly).await {
         Ok(lost) if !lost.is_empty() => lost,
         // A broker that may have the records is down.
         Err(error) if error.kind() == ErrorKind::Invalid => return Err(error.into()),
         _ => return Err(intact.into()),
     };
-    let hidden = match admin.partition_losses(topic, *partition).await {
-        Ok(losses) => losses.hidden_transactions,
-        Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
+    let hidden = admin.partition_losses(topic, *partition).await?.hidden_transactions;
     if !args.dry_run {
         if !args.yes {
             facts(&lost, &hidden).iter().for_each(|(name, text)| context.note(&format!("{name}: {text}")));
         }
         confirm(&format!("recover {topic}:{partition} and accept the data loss"), args.yes)?;
-        lost = admin.skip_lost_offsets(topic, *partition, false).await?;
+        lost = admin.skip_lost_offsets(topic, *partition, RunMode::Apply).await?;
         if lost.is_empty() {
             return Err(intact.into());
         }

@@ -109,7 +109,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
 }
 
-/// Details that are unavailable on an older release, without a controller, or without the permission on the cluster.
+/// Details that are unavailable without a controller, or without the permission on the cluster.
 async fn optional<T>(
     context: &Context,
     call: impl Future<Output = Result<T, caudal_client::Error>>,

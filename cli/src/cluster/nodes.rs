@@ -52,7 +52,7 @@ fn word(node: &NodeState) -> &'static str {
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let cluster = admin.cluster_state().await?;
+    let cluster = admin.describe_cluster().await?;
     let mut releases = optional(context, admin.node_releases()).await.unwrap_or_default();
     let nodes = cluster.nodes.into_iter().map(|node| NodeDocument {
         state: word(&node),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use caudal_client::{Admin, ErrorKind};
+use caudal_client::Admin;
 use tokio::time::timeout;
 
 use crate::context::tell;
@@ -21,8 +21,8 @@ pub(crate) async fn warn_of_outdated_nodes(admin: &Admin) {
                 ));
             }
         }
-        // An older release cannot tell, and users can revoke their own credentials.
-        Ok(Err(error)) if error.kind() == ErrorKind::Unsupported || !error.is_retriable() => {}
+        // Users can revoke their own credentials, after which this call is rejected.
+        Ok(Err(error)) if !error.is_retriable() => {}
         _ => tell(
             "warning: cannot check that all brokers have applied this change: see `caudal cluster health`",
         ),

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::administration::cluster::PartitionPlacement;
+use caudal_client::administration::cluster::{MoveReason, Pin};
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use serde::Serialize;
 
 use super::balancer::Progress;
@@ -53,8 +54,8 @@ struct PartitionDocument {
     high_watermark: i64,
     moving_to: Vec<i32>,
     closed: Option<String>,
-    pin: Option<String>,
-    move_reason: Option<String>,
+    pin: Option<&'static str>,
+    move_reason: Option<&'static str>,
     #[serde(flatten)]
     progress: Option<Progress>,
 }
@@ -69,14 +70,15 @@ struct ReplicaDocument {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let placements = admin.partition_placements(args.topic.as_deref(), args.internal).await?;
+    let all = if args.internal { PartitionScope::All } else { PartitionScope::UserTopics };
+    let placements = admin.partition_states(args.topic.as_deref().map_or(all, PartitionScope::Topic)).await?;
     show(context, placements.into_iter().map(|it| document(it, None)).collect(), false)
 }
 
 pub(super) async fn run_move_status(context: &Context, _: MoveStatusArgs) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let mut placements = admin.partition_placements(None, true).await?;
-    placements.retain(|it| !it.state.moving_to.is_empty());
+    let mut placements = admin.partition_states(PartitionScope::All).await?;
+    placements.retain(|it| !it.moving_to.is_empty());
     if placements.is_empty() {
         context.note("no partition moves are in progress");
         return show(context, Vec::new(), true);
@@ -84,14 +86,13 @@ pub(super) async fn run_move_status(context: &Context, _: MoveStatusArgs) -> Res
     let moves = optional(context, admin.balancer_status()).await.into_iter().flat_map(|status| status.moves);
     let mut moves: BTreeMap<_, _> = moves.map(|it| ((it.topic.clone(), it.partition), it)).collect();
     let documents = placements.into_iter().map(|it| {
-        let running = moves.remove(&(it.state.topic.clone(), it.state.partition));
+        let running = moves.remove(&(it.topic.clone(), it.partition));
         document(it, running.map(Progress::from))
     });
     show(context, documents.collect(), true)
 }
 
-fn document(placement: PartitionPlacement, progress: Option<Progress>) -> PartitionDocument {
-    let PartitionPlacement { state, move_reason, pin, .. } = placement;
+fn document(state: PartitionState, progress: Option<Progress>) -> PartitionDocument {
     let replicas = state.replicas.into_iter().map(|replica| ReplicaDocument {
         node_id: replica.node_id,
         replica_id: replica.replica_id,
@@ -107,8 +108,8 @@ fn document(placement: PartitionPlacement, progress: Option<Progress>) -> Partit
         high_watermark: state.high_watermark,
         moving_to: state.moving_to,
         closed: Some(state.closed).filter(|why| !why.is_empty()),
-        pin,
-        move_reason,
+        pin: state.pin.map(Pin::name),
+        move_reason: state.move_reason.map(MoveReason::name),
         progress,
     }
 }
@@ -148,8 +149,8 @@ fn show(context: &Context, partitions: Vec<PartitionDocument>, with_moves: bool)
             or_none(numbers(&behind)),
             if_led(state.leader_node, state.high_watermark),
             or_none(numbers(&state.moving_to)),
-            or_none(state.pin.unwrap_or_default()),
-            or_none(state.move_reason.unwrap_or_default()),
+            state.pin.unwrap_or("-").to_owned(),
+            state.move_reason.unwrap_or("-").to_owned(),
             or_none(state.progress.map(|it| it.text()).unwrap_or_default()),
         ];
         table.row(cells.into_iter().take(columns.len()));

@@ -4,7 +4,6 @@ use caudal_client::administration::cluster::PinScope;
 
 use super::change::say;
 use super::topic_partition::TopicPartition;
-use super::upgrade::confirm_activation;
 use crate::context::Context;
 use crate::failure::Failure;
 
@@ -19,9 +18,9 @@ const EXAMPLES: &str = "Examples:
 pub(crate) struct PinArgs {
     #[command(flatten)]
     selection: Selection,
-    /// Do not ask before activating a format level
-    #[arg(long)]
-    yes: bool,
+    /// Has no effect: this command does not ask for confirmation
+    #[arg(long = "yes")]
+    _yes: bool,
 }
 
 /// Let automatic balancing move pinned partitions again
@@ -62,11 +61,8 @@ impl Selection {
 }
 
 pub(super) async fn run_pin(context: &Context, args: PinArgs) -> Result<(), Failure> {
-    let (admin, (scope, name)) = (context.connect().await?.admin(), args.selection.scope());
-    if admin.pin_partitions(scope, true).await? {
-        confirm_activation(context, &admin, args.yes).await?;
-    }
-    admin.pin_partitions(scope, false).await?;
+    let (scope, name) = args.selection.scope();
+    context.connect().await?.admin().pin_partitions(scope).await?;
     say(context, false, format!("pinned {name}"))
 }
 

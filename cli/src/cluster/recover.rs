@@ -1,9 +1,8 @@
 //! `caudal cluster recover`.
 
-use std::collections::BTreeMap;
-
 use caudal_client::Reason;
-use caudal_client::administration::cluster::{Recovery, RecoveryDetails, ReplicaRemains};
+use caudal_client::administration::RunMode;
+use caudal_client::administration::cluster::{Recovery, ReplicaCondition, ReplicaRemains};
 use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};
@@ -79,23 +78,19 @@ impl From<(i64, i64)> for RangeDocument {
 struct ReplicaDocument {
     node_id: i32,
     replica_id: u64,
-    condition: String,
+    condition: &'static str,
     next_offset: Option<i64>,
     missing_entries: u64,
     missing_offsets: u64,
 }
 
-/// By replica id: how many offsets of compacted records the replica lacks.
-type Missing = BTreeMap<u64, u64>;
-
 /// The damaged offsets among the records that are kept, each as first and last offset; `None` if they are not known.
 type Damaged = Option<Vec<(i64, i64)>>;
 
 /// What is kept and what is lost, one line each.
-pub(super) fn facts_of(place: &TopicPartition, details: &RecoveryDetails) -> Vec<(&'static str, String)> {
-    let recovery = &details.plan.recovery;
+pub(super) fn facts_of(place: &TopicPartition, recovery: &Recovery) -> Vec<(&'static str, String)> {
     if place.topic != GROUPS_TOPIC {
-        return facts(recovery, &details.plan.damaged);
+        return facts(recovery);
     }
     let (kept, lost) = match recovery.replica_id {
         Some(_) => (
@@ -109,8 +104,8 @@ pub(super) fn facts_of(place: &TopicPartition, details: &RecoveryDetails) -> Vec
 }
 
 /// The facts of a partition that holds records.
-fn facts(recovery: &Recovery, damaged: &Damaged) -> Vec<(&'static str, String)> {
-    let Recovery { node_id, log_start, lost_from, known_end, resume_at, to, .. } = recovery;
+fn facts(recovery: &Recovery) -> Vec<(&'static str, String)> {
+    let Recovery { node_id, log_start, lost_from, known_end, resume_at, to, damaged, .. } = recovery;
     let stays = match recovery.replica_id {
         Some(_) if lost_from > log_start => {
             format!("offsets {log_start} to {}, from node {node_id}", lost_from - 1)
@@ -144,29 +139,29 @@ pub(super) fn show_ranges(ranges: &[(i64, i64)]) -> String {
 }
 
 /// The state of a replica, for people.
-fn remains(remains: &ReplicaRemains, missing: &Missing) -> String {
-    let missing = missing.get(&remains.replica_id).copied().filter(|count| *count > 0);
-    let state = match (remains.condition.as_str(), remains.next_offset) {
-        ("silent", _) => {
+fn remains(remains: &ReplicaRemains) -> String {
+    let missing = Some(remains.missing_offsets).filter(|count| *count > 0);
+    let state = match (remains.condition, remains.next_offset) {
+        (ReplicaCondition::Silent, _) => {
             "not responding: if this broker can be restarted, restart it instead of recovering".to_owned()
         }
-        ("lost-end", Some(end)) if remains.missing_entries == 0 => {
+        (ReplicaCondition::LostEnd, Some(end)) if remains.missing_entries == 0 => {
             format!("ends before offset {end}; it is unknown whether later records were on its disk")
         }
-        ("lost-end", Some(end)) => format!(
+        (ReplicaCondition::LostEnd, Some(end)) => format!(
             "ends before offset {end}; missing from its disk: {}",
             counted(remains.missing_entries, "entry")
         ),
-        ("damaged", Some(end)) => {
+        (ReplicaCondition::Damaged, Some(end)) => {
             format!("damaged, up to offset {end}; it cannot vote without the other replicas")
         }
-        ("lost-log", _) => "its log is missing".to_owned(),
-        ("closed", _) => {
+        (ReplicaCondition::LostLog, _) => "its log is missing".to_owned(),
+        (ReplicaCondition::Closed, _) => {
             "the replica cannot start (see the broker's log); recovery sets its files aside".to_owned()
         }
         (_, Some(end)) if missing.is_some() => format!("up to offset {end}"),
         (_, Some(end)) => format!("intact, up to offset {end}"),
-        (other, None) => other.to_owned(),
+        (other, None) => other.name().to_owned(),
     };
     match missing {
         Some(count) => format!("{state}; lacks the compacted records of {}", counted(count, "offset")),
@@ -180,32 +175,34 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return recover_all::run(context, &admin, &args).await;
     };
     let TopicPartition { topic, partition } = place;
-    let mut details = match admin.recovery_details(topic, *partition).await {
+    let mut recovery = match admin.recover_partition(topic, *partition, RunMode::ValidateOnly).await {
         Err(error) if error.reason() == Some(Reason::MajorityIntact) => {
-            return match admin.adopt_remote_partition(topic, *partition, true).await {
+            return match admin.adopt_remote_partition(topic, *partition, RunMode::ValidateOnly).await {
                 Ok(plan) => remote_conflict::run(context, &admin, place, &args, plan).await,
                 Err(other) if other.reason() == Some(Reason::InvalidArgument) => Err(other.into()),
                 Err(_) => lost_offsets::run(context, &admin, place, &args, error).await,
             };
         }
-        details => details?,
+        recovery => recovery?,
     };
     crate::remote::note_tiered(context, &admin, [topic.as_str()].into()).await;
     if !args.dry_run {
         if !args.yes {
-            lines(place, &details).for_each(|[name, text]| context.note(&format!("{name}: {text}")));
+            lines(place, &recovery).for_each(|[name, text]| context.note(&format!("{name}: {text}")));
         }
         confirm(
             &format!("recover {topic}:{partition} and accept the data loss"),
             args.yes && args.accept_loss,
         )?;
-        details.plan.recovery = admin.recover_partition(topic, *partition, false).await?;
+        let damaged = recovery.damaged;
+        recovery = admin.recover_partition(topic, *partition, RunMode::Apply).await?;
+        recovery.damaged = damaged;
     }
     if context.json {
-        return context.print_json(&document(place.clone(), args.dry_run, details));
+        return context.print_json(&document(place.clone(), args.dry_run, recovery));
     }
     let mut table = Table::facts();
-    lines(place, &details).for_each(|line| table.row(line));
+    lines(place, &recovery).for_each(|line| table.row(line));
     context.print_table(&table)?;
     if !args.dry_run {
         context.note("recovered; see caudal cluster move-status for the progress of the new replicas");
@@ -214,25 +211,24 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 }
 
 /// The state of each replica, and then the facts.
-fn lines(place: &TopicPartition, details: &RecoveryDetails) -> impl Iterator<Item = [String; 2]> {
-    let state = |replica: &ReplicaRemains| match replica.condition.as_str() {
-        "whole" if place.topic == GROUPS_TOPIC => "intact".to_owned(),
-        _ => remains(replica, &details.missing_offsets),
+fn lines(place: &TopicPartition, recovery: &Recovery) -> impl Iterator<Item = [String; 2]> {
+    let state = |replica: &ReplicaRemains| match replica.condition {
+        ReplicaCondition::Intact if place.topic == GROUPS_TOPIC => "intact".to_owned(),
+        _ => remains(replica),
     };
-    let replicas = details.plan.recovery.replicas.iter();
+    let replicas = recovery.replicas.iter();
     let replicas = replicas.map(move |replica| [format!("node {}", replica.node_id), state(replica)]);
-    replicas.chain(facts_of(place, details).into_iter().map(|(name, text)| [name.to_owned(), text]))
+    replicas.chain(facts_of(place, recovery).into_iter().map(|(name, text)| [name.to_owned(), text]))
 }
 
-pub(super) fn document(place: TopicPartition, dry_run: bool, details: RecoveryDetails) -> Document {
-    let (recovery, damaged, missing) = (details.plan.recovery, details.plan.damaged, details.missing_offsets);
+pub(super) fn document(place: TopicPartition, dry_run: bool, recovery: Recovery) -> Document {
     let replica = |replica: ReplicaRemains| ReplicaDocument {
         node_id: replica.node_id,
         replica_id: replica.replica_id,
-        condition: replica.condition,
+        condition: replica.condition.name(),
         next_offset: replica.next_offset,
         missing_entries: replica.missing_entries,
-        missing_offsets: missing.get(&replica.replica_id).copied().unwrap_or(0),
+        missing_offsets: replica.missing_offsets,
     };
     Document {
         topic: place.topic,
@@ -246,7 +242,7 @@ pub(super) fn document(place: TopicPartition, dry_run: bool, details: RecoveryDe
         resume_at: recovery.resume_at,
         replicas: recovery.replicas.into_iter().map(replica).collect(),
         to: recovery.to,
-        damaged: damaged.map(|damaged| damaged.into_iter().map(RangeDocument::from).collect()),
+        damaged: recovery.damaged.map(|damaged| damaged.into_iter().map(RangeDocument::from).collect()),
     }
 }
 
@@ -255,16 +251,16 @@ mod tests {
     use super::*;
 
     fn recovery(replica_id: Option<u64>, ends: (i64, i64, i64)) -> Recovery {
-        let (log_start, lost_from, known_end) = ends;
-        let (replicas, to) = (Vec::new(), vec![2, 1, 3]);
-        Recovery { node_id: 2, replica_id, log_start, lost_from, known_end, resume_at: 1000, replicas, to }
+        let mut recovery = Recovery::default();
+        (recovery.log_start, recovery.lost_from, recovery.known_end) = ends;
+        (recovery.node_id, recovery.replica_id, recovery.resume_at) = (2, replica_id, 1000);
+        (recovery.to, recovery.damaged) = (vec![2, 1, 3], Some(Vec::new()));
+        recovery
     }
 
     #[test]
     fn what_stays_and_what_is_lost_is_named() {
-        let said = |recovery| {
-            facts(&recovery, &Some(Vec::new())).into_iter().map(|(_, text)| text).collect::<Vec<_>>()
-        };
+        let said = |recovery| facts(&recovery).into_iter().map(|(_, text)| text).collect::<Vec<_>>();
         let some = said(recovery(Some(7), (10, 20, 25)));
         assert_eq!(some[0], "offsets 10 to 19, from node 2");
         assert_eq!(some[1], "offsets 20 to 24, and possibly later ones");

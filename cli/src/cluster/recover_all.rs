@@ -1,6 +1,8 @@
 //! `caudal cluster recover --all`.
 
-use caudal_client::administration::cluster::{Recovery, RecoveryDetails};
+use caudal_client::administration::RunMode;
+use caudal_client::administration::cluster::{Recovery, ReplicaCondition};
+use caudal_client::administration::topics::PartitionScope;
 use caudal_client::{Admin, Error, Reason};
 use serde::Serialize;
 
@@ -23,7 +25,7 @@ struct AllDocument {
     partitions: Vec<Document>,
 }
 
-type Planned = Vec<(TopicPartition, RecoveryDetails)>;
+type Planned = Vec<(TopicPartition, Recovery)>;
 
 pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result<(), Failure> {
     let planned = plan(admin, &args.lost).await?;
@@ -45,11 +47,11 @@ pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result
     let count = counted(planned.len() as u64, "partition");
     confirm(&format!("recover {count} and accept the data loss"), args.yes)?;
     let mut recovered = Vec::new();
-    for (place, mut details) in planned {
+    for (place, plan) in planned {
         match recover(admin, &place).await {
-            Ok(recovery) => {
-                details.plan.recovery = recovery;
-                recovered.push((place, details));
+            Ok(mut recovery) => {
+                recovery.damaged = plan.damaged;
+                recovered.push((place, recovery));
             }
             Err(error) if error.reason() == Some(Reason::MajorityIntact) => {}
             Err(error) if recovered.is_empty() => return Err(error.into()),
@@ -67,32 +69,34 @@ pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result
 
 /// Recovery deletes the replicas of an unreachable broker when it returns, so each one must have been declared lost.
 async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
-    let nodes = admin.cluster_state().await?.nodes;
+    let nodes = admin.describe_cluster().await?.nodes;
     let is_lost =
         |id: i32| lost.contains(&id) || nodes.iter().all(|node| node.node_id != id || node.removing);
     let mut planned = Vec::new();
     // The list shows the last known leader, even if it is gone, so the controller is asked about every partition.
-    let states = admin.partition_states(None, true).await?;
+    let states = admin.partition_states(PartitionScope::All).await?;
     for state in states.into_iter().filter(|state| state.topic != CONTROL_TOPIC) {
         // A single broker's list is exact, and its controller hears nothing from healthy partitions.
         let is_healthy = state.leader_node.is_some() && state.closed.is_empty();
         if nodes.len() == 1 && state.replicas.len() == 1 && is_healthy {
             continue;
         }
-        let details = match admin.recovery_details(&state.topic, state.partition).await {
-            Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
-            details => details?,
-        };
-        let replicas = details.plan.recovery.replicas.iter();
-        let mut silent =
-            replicas.filter(|replica| replica.condition == "silent").map(|replica| replica.node_id);
+        let recovery =
+            match admin.recover_partition(&state.topic, state.partition, RunMode::ValidateOnly).await {
+                Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
+                recovery => recovery?,
+            };
+        let replicas = recovery.replicas.iter();
+        let mut silent = replicas
+            .filter(|replica| replica.condition == ReplicaCondition::Silent)
+            .map(|replica| replica.node_id);
         if let Some(node) = silent.find(|node| !is_lost(*node)) {
             return Err(Failure::refused(format!(
                 "node {node} is down and has a replica of {}:{}: start it, or list it in --lost if it will not return",
                 state.topic, state.partition
             )));
         }
-        planned.push((TopicPartition { topic: state.topic, partition: state.partition }, details));
+        planned.push((TopicPartition { topic: state.topic, partition: state.partition }, recovery));
     }
     Ok(planned)
 }
@@ -102,18 +106,18 @@ async fn recover(
     TopicPartition { topic, partition }: &TopicPartition,
 ) -> Result<Recovery, Error> {
     for _ in 1..ATTEMPTS {
-        match admin.recover_partition(topic, *partition, false).await {
+        match admin.recover_partition(topic, *partition, RunMode::Apply).await {
             Err(error) if error.reason() == Some(Reason::InvalidArgument) => {}
             result => return result,
         }
     }
-    admin.recover_partition(topic, *partition, false).await
+    admin.recover_partition(topic, *partition, RunMode::Apply).await
 }
 
 fn show(context: &Context, planned: Planned, dry_run: bool) -> Result<(), Failure> {
     if context.json {
         let partitions =
-            planned.into_iter().map(|(place, details)| document(place, dry_run, details)).collect();
+            planned.into_iter().map(|(place, recovery)| document(place, dry_run, recovery)).collect();
         return context.print_json(&AllDocument { dry_run, partitions });
     }
     context.print_table(&table(&planned))
@@ -121,8 +125,8 @@ fn show(context: &Context, planned: Planned, dry_run: bool) -> Result<(), Failur
 
 fn table(planned: &Planned) -> Table {
     let mut table = Table::facts();
-    for (place, details) in planned {
-        for (name, text) in facts_of(place, details) {
+    for (place, recovery) in planned {
+        for (name, text) in facts_of(place, recovery) {
             table.row([format!("{}:{}", place.topic, place.partition), name.to_owned(), text]);
         }
     }

@@ -1,6 +1,7 @@
 //! `caudal cluster recover` for a tiered partition that has a leader, and whose remote storage is ahead of its log.
 
 use caudal_client::Admin;
+use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::Recovery;
 use serde::Serialize;
 
@@ -42,7 +43,7 @@ pub(super) async fn run(
         confirm(&format!("recover {topic}:{partition} and accept the data loss"), args.yes)?;
         // The adopted records may use schemas that were registered after the data directory was copied.
         imported = crate::remote::schemas::import_own(&context.connect().await?, topic).await;
-        plan = admin.adopt_remote_partition(topic, *partition, false).await?;
+        plan = admin.adopt_remote_partition(topic, *partition, RunMode::Apply).await?;
     }
     print(context, (topic, *partition), args, &plan)?;
     imported.map_err(|failure| {

@@ -8,7 +8,6 @@ use caudal_client::administration::cluster::{NodeScrub, ProblemReport};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 
-use super::health::report;
 use crate::context::{Context, may_animate};
 use crate::counted::counted;
 use crate::failure::{Code, Failure};
@@ -26,7 +25,7 @@ const EVERY: Duration = Duration::from_millis(500);
 /// comparing their logs with the leader's.
 const LOOKS_BEFORE_SUCCESS: u32 = 4;
 
-/// The same before a failure. A postponed repair may be retried, and brokers before release 0.8.0 do not say which are pending.
+/// The same before a failure. A postponed repair may be retried.
 const LOOKS_BEFORE_FAILURE: u32 = 20;
 
 /// Checks without any change after which pending repairs count as failed. A repair can wait for ever, for example for a leader.
@@ -60,9 +59,9 @@ struct NodeDocument {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let mut nodes = admin.scrub(!args.status).await?;
+    let mut nodes = if args.status { admin.scrub_status().await? } else { admin.start_scrub().await? };
     let not_repaired = if args.status {
-        not_repaired(&report(&admin).await?)
+        not_repaired(&admin.problem_report().await?)
     } else {
         nodes = wait(context, &admin, nodes).await?;
         let not_repaired = wait_for_verdicts(&admin).await?;
@@ -100,7 +99,7 @@ async fn wait(
         bar.set_length(nodes.iter().map(|node| node.bytes_total).sum());
         bar.set_position(nodes.iter().map(read).sum());
         tokio::time::sleep(EVERY).await;
-        nodes = admin.scrub(false).await?;
+        nodes = admin.scrub_status().await?;
     }
     bar.finish_and_clear();
     Ok(nodes)
@@ -117,7 +116,7 @@ fn target(context: &Context) -> ProgressDrawTarget {
 async fn wait_for_verdicts(admin: &Admin) -> Result<u64, Failure> {
     let mut verdicts = Verdicts::default();
     loop {
-        let report = report(admin).await?;
+        let report = admin.problem_report().await?;
         let not_repaired = not_repaired(&report);
         let repairs = report.pending.iter().filter(|it| it.kind == "damaged");
         let pending = repairs.map(|it| format!("{} on node {}: {}", it.subject, it.node_id, it.text));
@@ -167,7 +166,7 @@ fn not_repaired(report: &ProblemReport) -> u64 {
 
 /// A broker that has stopped since it read its logs no longer reports their damage.
 async fn add_late_errors(admin: &Admin, nodes: &mut [NodeScrub]) -> Result<(), Failure> {
-    for later in admin.scrub(false).await? {
+    for later in admin.scrub_status().await? {
         if let Some(node) = nodes.iter_mut().find(|it| it.node_id == later.node_id && it.error.is_empty()) {
             node.error = later.error;
         }

@@ -44,16 +44,9 @@ mod tests {
 
     #[test]
     fn null_empty_text_and_bytes_are_told_apart() {
-        let mut record = Record {
-            topic: "t".into(),
-            partition: 1,
-            offset: 2,
-            leader_epoch: 3,
-            timestamp_ms: 4,
-            key: None,
-            value: Some("é\n".into()),
-            headers: vec![Header { key: "h".into(), value: None }],
-        };
+        let mut record = caudal_client::NewRecord::to("t").value("é\n").timestamp_ms(4).to_record(1, 2);
+        record.leader_epoch = 3;
+        record.headers = vec![Header { key: "h".into(), value: None }];
         assert_eq!(
             json(&record),
             "{\"topic\":\"t\",\"partition\":1,\"offset\":2,\"timestamp\":4,\"key\":null,\"value\":\"é\\n\",\

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_client::administration::topics::PartitionScope;
 use caudal_client::{Admin, Consumer, ConsumerEvent, Error, ErrorKind, GroupConfig, Start, Subscription};
 use tokio::time::MissedTickBehavior;
 
@@ -265,9 +266,9 @@ impl Reading {
 
     /// The brokers that have a replica of the partition but are down.
     async fn away(&self, topic: &str, partition: i32) -> Result<Vec<String>, Failure> {
-        let nodes = self.admin.cluster_state().await?.nodes;
+        let nodes = self.admin.describe_cluster().await?.nodes;
         let down = |id: i32| nodes.iter().any(|node| node.node_id == id && !node.up);
-        let states = self.admin.partition_states(Some(topic), false).await?;
+        let states = self.admin.partition_states(PartitionScope::Topic(topic)).await?;
         let state = states.into_iter().find(|state| state.partition == partition);
         let replicas = state.into_iter().flat_map(|state| state.replicas);
         Ok(replicas.filter(|one| down(one.node_id)).map(|one| one.node_id.to_string()).collect())

@@ -89,8 +89,8 @@ async fn reading(admin: &Admin, topics: &[String]) -> Result<GroupList, Failure>
     }
 
     let found = admin.groups_reading(&topics).await?;
-    Ok(GroupList {
-        groups: found.groups.into_iter().map(|group| group.summary).collect(),
-        errors: found.errors,
-    })
+    let mut list = GroupList::default();
+    list.groups = found.groups.into_iter().map(|group| group.summary).collect();
+    list.errors = found.errors;
+    Ok(list)
 }

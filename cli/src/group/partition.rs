@@ -72,25 +72,14 @@ pub(super) fn partition_table(partitions: &[PartitionDocument]) -> Table {
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::administration::topics::TopicId;
-
     use super::*;
 
     #[test]
     fn nothing_is_said_of_a_topic_that_was_deleted() {
-        let place = |topic: &str| GroupPartition {
-            topic_id: TopicId::nil(),
-            topic: topic.to_owned(),
-            partition: 0,
-            member: None,
-            committed: Some(5),
-            committed_ms: None,
-            metadata: String::new(),
-            log_start: 0,
-            high_watermark: 0,
-            lag_records: None,
-            lag_ms: None,
-            error: None,
+        let place = |topic: &str| {
+            let mut place = GroupPartition::default();
+            (place.topic, place.committed) = (topic.to_owned(), Some(5));
+            place
         };
         let told = PartitionDocument::all(vec![place(""), place("orders")]);
         assert_eq!(told.iter().map(|place| place.topic.as_str()).collect::<Vec<_>>(), ["orders"]);

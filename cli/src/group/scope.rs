@@ -41,7 +41,7 @@ pub(super) fn together(scopes: &[Scope]) -> Vec<TopicPartitions> {
         let mut partitions = partitions.unwrap_or_default();
         partitions.sort_unstable();
         partitions.dedup();
-        topics.push(TopicPartitions { topic: scope.topic.clone(), partitions });
+        topics.push(TopicPartitions::new(&scope.topic, partitions));
     }
     topics
 }

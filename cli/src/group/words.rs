@@ -8,7 +8,7 @@ pub(super) fn kind(kind: GroupKind) -> &'static str {
         GroupKind::Consumer => "consumer",
         GroupKind::Classic => "classic",
         GroupKind::Offsets => "offsets",
-        GroupKind::Unknown => "unknown",
+        _ => "unknown",
     }
 }
 
@@ -18,6 +18,6 @@ pub(super) fn state(state: GroupState) -> &'static str {
         GroupState::Empty => "empty",
         GroupState::Rebalancing => "rebalancing",
         GroupState::Stable => "stable",
-        GroupState::Unknown => "unknown",
+        _ => "unknown",
     }
 }

@@ -52,14 +52,12 @@ impl Defaults {
 
     /// The SDK's view of a completed input.
     pub(super) fn record<'a>(&'a self, input: &'a Input, headers: &'a [NewHeader<'a>]) -> NewRecord<'a> {
-        NewRecord {
-            topic: input.topic.as_deref().unwrap_or(&self.topic),
-            partition: input.partition,
-            key: input.key.as_deref(),
-            value: input.value.as_deref(),
-            headers,
-            timestamp_ms: input.timestamp,
-        }
+        let mut record = NewRecord::to(input.topic.as_deref().unwrap_or(&self.topic)).headers(headers);
+        record.partition = input.partition;
+        record.key = input.key.as_deref();
+        record.value = input.value.as_deref();
+        record.timestamp_ms = input.timestamp;
+        record
     }
 }
 

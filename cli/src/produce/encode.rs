@@ -170,7 +170,7 @@ impl Part {
     }
 
     async fn load(client: &Client, selector: &Selector, layout: Layout) -> Result<Part, Failure> {
-        let found = client.schemas().by_subject(&selector.subject, selector.version, false).await;
+        let found = client.schemas().by_subject(&selector.subject, selector.version).await;
         let found = found.map_err(|error| match error.kind() {
             ErrorKind::NotFound => Failure::refused(format!(
                 "{error}: add it with `caudal schema register`, or see `caudal schema list`"

@@ -101,10 +101,4 @@ fn preview(context: &Context, report: &QueueReport) {
             report.deleted_topics.join(", ")
         ));
     }
-    // Release 0.7.0 does not count them.
-    if let Some(target) = report.queue.forward_target().filter(|_| report.warnings.is_empty()) {
-        context.note(&format!(
-            "without queue {name:?}, the records that still wait do not reach topic {target:?}"
-        ));
-    }
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::administration::storage::{RecoveredTopic, RemoteRecovery, RemoteTopic, RemoteTopics};
-use caudal_client::{Admin, Error, ErrorKind, Reason};
+use caudal_client::administration::storage::{
+    PreviewDepth, RecoveredTopic, RemoteRecovery, RemoteTopic, RemoteTopics,
+};
+use caudal_client::{Admin, Error, Reason};
 
 use super::recovery_report::{Partition, Report, Topic};
 use super::schemas;
@@ -104,7 +106,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
     let mut tally = Tally::default();
     for (stored, result) in selected.into_iter().zip(results) {
-        let described = async { describe(&admin, &stored.id, result?, &args, &mut report.warnings).await };
+        let described = async { describe(&admin, &stored.id, result?, &args).await };
         let topic = tally.take(described.await).unwrap_or_else(|error| Topic {
             name: stored.name.clone(),
             error: Some(error),
@@ -184,13 +186,7 @@ fn select<'a>(store: &'a RemoteTopics, args: &Args) -> Result<Vec<&'a RemoteTopi
 }
 
 /// After a takeover, this waits until every partition has adopted its objects and has a leader.
-async fn describe(
-    admin: &Admin,
-    id: &str,
-    topic: RecoveredTopic,
-    args: &Args,
-    warnings: &mut Vec<String>,
-) -> Result<Topic, Error> {
+async fn describe(admin: &Admin, id: &str, topic: RecoveredTopic, args: &Args) -> Result<Topic, Error> {
     let mut partitions = Vec::new();
     for partition in 0..topic.partitions {
         if !args.dry_run {
@@ -198,16 +194,9 @@ async fn describe(
             let (log_start, end_offset) = (offsets.start, offsets.recovered_end.max(offsets.start));
             partitions.push(Partition { partition, log_start, end_offset, preview: None });
         } else if args.verify || !topic.existed {
-            match admin.preview_remote_partition(id, partition, &configs(args), args.verify).await {
-                Err(error) if error.kind() == ErrorKind::Unsupported && !args.verify => {
-                    warnings.push(format!(
-                        "brokers before release 0.5.0 cannot say what retention would delete in topic {:?}",
-                        topic.name
-                    ));
-                    break;
-                }
-                preview => partitions.push(Partition::previewed(partition, preview?)),
-            }
+            let depth = if args.verify { PreviewDepth::Objects } else { PreviewDepth::Offsets };
+            let preview = admin.preview_remote_partition(id, partition, &configs(args), depth).await?;
+            partitions.push(Partition::previewed(partition, preview));
         }
     }
     Ok(Topic {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::administration::schemas::SchemaExport;
 use caudal_client::administration::storage::RemoteTopic;
-use caudal_client::{Client, ErrorKind, Reason, SchemaRegistry};
+use caudal_client::{Client, Reason, SchemaRegistry};
 
 use crate::failure::Failure;
 
@@ -67,15 +67,7 @@ async fn fetch(
     }
     let mut exports = Vec::new();
     for store_id in BTreeSet::from_iter(topics.iter().filter_map(|topic| topic.store_id.as_deref())) {
-        let found = match registry.remote_export(store_id).await {
-            Err(error) if error.kind() == ErrorKind::Unsupported => {
-                let why = "brokers before release 0.5.0 neither recover schemas nor reserve their ids: restore them from a \
-                           backup before any client registers one";
-                warnings.push(why.to_owned());
-                break;
-            }
-            found => found?,
-        };
+        let found = registry.remote_export(store_id).await?;
         warnings.extend(found.warnings);
         if found.lost {
             return Err(Failure::refused(format!(

@@ -1,5 +1,6 @@
 //! `caudal schema compatibility`, `mode` and `delete`.
 
+use caudal_client::administration::schemas::Deletion;
 use caudal_client::administration::topics::TopicDescription;
 use caudal_client::{Client, Error, SchemaRegistry};
 use caudal_schema::{Compatibility, Layout};
@@ -67,7 +68,7 @@ pub(super) async fn level(
     if args.set.is_some() || args.unset {
         registry.set_compatibility(name, args.set.map(Compatibility::name)).await?;
     }
-    let list = registry.subject(name.unwrap_or_default(), true).await?;
+    let list = registry.including_deleted().subject(name.unwrap_or_default()).await?;
     let subject = name.and(list.subjects.first());
     if let Some(name) = name.filter(|_| subject.is_none_or(|it| it.versions.is_empty())) {
         context.note(&format!("subject {name} has no versions yet"));
@@ -90,7 +91,7 @@ pub(super) async fn mode(
             .set_mode(name, args.set.map(|mode| mode.to_uppercase().replace('-', "_")).as_deref())
             .await?;
     }
-    let list = registry.subject(name.unwrap_or_default(), true).await?;
+    let list = registry.including_deleted().subject(name.unwrap_or_default()).await?;
     let subject = name.and(list.subjects.first());
     if let Some(name) = name.filter(|_| subject.is_none_or(|it| it.versions.is_empty())) {
         context.note(&format!("subject {name} has no versions yet"));
@@ -155,11 +156,10 @@ async fn warn(
 pub(super) async fn delete(context: &Context, client: &Client, args: DeleteArgs) -> Result<(), Failure> {
     let registry = client.schemas();
     let DeleteArgs { selector: Selector { subject, version }, permanent, yes } = args;
-    registry.by_subject(&subject, version, true).await?;
+    registry.including_deleted().by_subject(&subject, version).await?;
     let what = version.map_or("all versions".to_owned(), |version| format!("version {version}"));
     let how = if permanent { "permanently " } else { "" };
-    let live =
-        registry.subject(&subject, false).await?.subjects.pop().map(|it| it.versions).unwrap_or_default();
+    let live = registry.subject(&subject).await?.subjects.pop().map(|it| it.versions).unwrap_or_default();
     let empties = !live.is_empty()
         && !permanent
         && live.iter().all(|it| version.is_none_or(|number| number == it.version));
@@ -181,7 +181,8 @@ pub(super) async fn delete(context: &Context, client: &Client, args: DeleteArgs)
         .await?;
     }
     confirm(&format!("{how}delete {what} of subject {subject}"), yes)?;
-    let versions = registry.delete(&subject, version, permanent).await?;
+    let deletion = if permanent { Deletion::Permanent } else { Deletion::Soft };
+    let versions = registry.delete(&subject, version, deletion).await?;
     if context.json {
         return context
             .print_json(&json!({ "subject": subject, "versions": versions, "permanent": permanent }));

@@ -42,7 +42,12 @@ pub(super) async fn list(
     registry: &SchemaRegistry,
     args: ListArgs,
 ) -> Result<(), Failure> {
-    let (list, mut subjects) = (registry.subjects(args.deleted).await?, Vec::new());
+    let list = if args.deleted {
+        registry.including_deleted().subjects().await?
+    } else {
+        registry.subjects().await?
+    };
+    let mut subjects = Vec::new();
     let mut table = Table::new(&["subject", "version", "id", "type", "compatibility"]).right(&[1, 2]);
     for subject in list.subjects.iter().filter(|it| matches(args.pattern.as_deref().unwrap_or("*"), &it.name))
     {
@@ -80,7 +85,10 @@ pub(super) async fn show(
     args: ShowArgs,
 ) -> Result<(), Failure> {
     let found = match &args.selector {
-        Some(it) => registry.by_subject(&it.subject, it.version, it.version.is_some()).await?,
+        Some(it) if it.version.is_some() => {
+            registry.including_deleted().by_subject(&it.subject, it.version).await?
+        }
+        Some(it) => registry.by_subject(&it.subject, None).await?,
         None => registry.by_id(args.id.unwrap_or_default()).await?,
     };
     let stored = &found.schema.definition.text;

@@ -99,8 +99,6 @@ pub(crate) async fn load(
         }
     };
 
-    // Brokers before 0.8.0 reject comments in Avro.
-    let text = if format == Format::Avro { blank_comments(&text).into_owned() } else { text };
     let format = format.name().to_owned();
     let definition = SchemaDefinition { format, text, references: Vec::new(), metadata: String::new() };
     Ok(SchemaFile { definition, guess })
@@ -164,7 +162,7 @@ pub(super) async fn register(
     };
     if !created
         && let Some(latest) =
-            registry.by_subject(subject, None, false).await?.version.filter(|it| it.version > version)
+            registry.by_subject(subject, None).await?.version.filter(|it| it.version > version)
     {
         context.note(&format!(
             "version {0} is still the latest; to withdraw it, run `caudal schema delete {subject}@{0}`",
@@ -188,7 +186,7 @@ pub(super) async fn check(
     let checked =
         registry.check(subject, &file.definition, None).await.map_err(|error| file.failure(error))?;
     let (level, found) = (&checked.compatibility, &checked.incompatibilities);
-    if registry.subject(subject, false).await?.subjects.is_empty() {
+    if registry.subject(subject).await?.subjects.is_empty() {
         context.note(&format!("subject {subject} has no versions yet, so any valid schema is compatible"));
     }
     let (mut table, mut problems) = (Table::new(&["field", "problem"]), Vec::new());

@@ -1,8 +1,7 @@
-//! `caudal security status`: asks every broker, also those without the key or of an older release.
+//! `caudal security status`: asks every broker, also those without the key.
 
 use caudal_client::administration::access::{BrokerSecurity, SaslPlaintext, ToleratedClient};
-use caudal_client::administration::cluster::BrokerDescription;
-use caudal_client::{Client, ClientBuilder, ClientConfig, Error, ErrorKind};
+use caudal_client::{Client, ClientBuilder, Error};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
@@ -49,14 +48,17 @@ struct Tolerated {
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     let client = match context.connect().await {
         Ok(client) => client,
-        Err(failure) => Client::with_config(context.config.clone()).await.map_err(|_| failure)?,
+        Err(failure) => {
+            Client::builder("").config(context.config.clone()).connect().await.map_err(|_| failure)?
+        }
     };
     let mut asking = JoinSet::new();
-    for broker in client.admin().describe_cluster().await?.brokers {
-        let config = ClientConfig { brokers: vec![broker.address.clone()], ..context.config.clone() };
+    for (node_id, address) in client.admin().broker_addresses().await? {
+        let mut config = context.config.clone();
+        config.brokers = vec![address.clone()];
         let (own, plain) =
             (context.client.clone().config(config.clone()), Client::builder("").config(config));
-        asking.spawn(async move { describe(ask(own, plain, &broker.address).await, broker) });
+        asking.spawn(async move { describe(ask(own, plain, &address).await, node_id, address) });
     }
     let mut brokers = asking.join_all().await;
     brokers.sort_by_key(|broker| broker.node_id);
@@ -89,17 +91,13 @@ async fn ask(own: ClientBuilder, plain: ClientBuilder, address: &str) -> Result<
     let Ok(client) = plain.connect().await else { return Err(error) };
     match client.admin().describe_security(Some(address)).await {
         Ok(answer) if answer.authorities.is_empty() => Ok((answer, SaslPlaintext::default())),
-        Err(older) if older.kind() == ErrorKind::Unsupported => Err(older),
         _ => Err(error),
     }
 }
 
-fn describe(answer: Result<Security, Error>, broker: BrokerDescription) -> Broker {
-    let mut broker = Broker { node_id: broker.node_id, address: broker.address, ..Broker::default() };
+fn describe(answer: Result<Security, Error>, node_id: i32, address: String) -> Broker {
+    let mut broker = Broker { node_id, address, ..Broker::default() };
     let (security, problem) = match answer {
-        Err(error) if error.kind() == ErrorKind::Unsupported => {
-            ("unsupported", "runs a release that does not support security: upgrade it".to_owned())
-        }
         Err(error) => ("unknown", format!("cannot be queried: {error}")),
         Ok((answer, _)) if answer.authorities.is_empty() => {
             ("off", "has no cluster key: copy cluster.key to its host, and restart it".to_owned())

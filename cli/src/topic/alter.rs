@@ -64,10 +64,9 @@ struct ChangeDocument {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let alterations = args.names.iter().map(|name| TopicAlteration {
-        name: name.clone(),
-        set: args.set.iter().map(|pair| (pair.key.clone(), pair.value.clone())).collect(),
-        unset: args.unset.clone(),
+    let alterations = args.names.iter().map(|name| {
+        let alteration = args.unset.iter().fold(TopicAlteration::new(name), TopicAlteration::unset);
+        args.set.iter().fold(alteration, |alteration, pair| alteration.set(&pair.key, &pair.value))
     });
     let admin = context.connect().await?.admin();
     let mut keys = args.set.iter().map(|pair| &pair.key).chain(&args.unset);

@@ -56,13 +56,12 @@ struct TopicDocument {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let topics = args.names.iter().map(|name| NewTopic {
-        name: name.clone(),
-        partitions: args.partitions,
-        replicas: args.replicas,
-        configs: args.configs.iter().map(|pair| (pair.key.clone(), pair.value.clone())).collect(),
+    let topics = args.names.iter().map(|name| {
+        let mut topic = NewTopic::new(name);
+        (topic.partitions, topic.replicas) = (args.partitions, args.replicas);
+        args.configs.iter().fold(topic, |topic, pair| topic.config(&pair.key, &pair.value))
     });
-    let options = CreateOptions { validate_only: args.dry_run, if_not_exists: args.if_not_exists };
+    let options = CreateOptions::default().validate_only(args.dry_run).if_not_exists(args.if_not_exists);
     let admin = context.connect().await?.admin();
     let answers = admin.create_topics(topics.collect(), options).await?;
 

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use caudal_client::Admin;
 use caudal_client::administration::cluster::Problem;
 use caudal_client::administration::topics::{
-    ConfigSource, PartitionDescription, PartitionState, TopicDescription,
+    ConfigSource, PartitionDescription, PartitionScope, PartitionState, TopicDescription,
 };
 use serde::Serialize;
 
 use super::borrowed;
 use super::readers::{self, ReaderDocument, Readers};
 use super::storage::{self, RemoteDocument};
-use crate::cluster::health::{if_led, told, warn_of_leaderless};
+use crate::cluster::health::{if_led, warn_of_leaderless};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -112,7 +112,7 @@ struct RangeDocument {
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let answers = admin.describe_topics(&borrowed(&args.names)).await?;
-    let problems = match told(&admin).await {
+    let problems = match admin.problems().await {
         Err(error) if error.kind() == caudal_client::ErrorKind::Denied => {
             context
                 .note("replica problems are not shown: they require the describe permission on the cluster");
@@ -147,7 +147,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 
 /// The in-sync replicas by partition.
 async fn in_sync(admin: &Admin, topic: &str) -> Result<BTreeMap<i32, Vec<i32>>, Failure> {
-    let states = match admin.partition_states(Some(topic), true).await {
+    let states = match admin.partition_states(PartitionScope::Topic(topic)).await {
         Err(error) if error.kind() == caudal_client::ErrorKind::Denied => Vec::new(),
         states => states?,
     };
@@ -210,6 +210,7 @@ fn source(source: ConfigSource) -> &'static str {
         ConfigSource::Default => "default",
         ConfigSource::Broker => "broker",
         ConfigSource::Topic => "topic",
+        _ => "unknown",
     }
 }
 

@@ -55,16 +55,10 @@ pub(crate) struct Declared {
 
 impl Declared {
     pub(crate) fn new_topic(&self) -> NewTopic {
-        NewTopic {
-            name: self.name.clone(),
-            partitions: self.partitions.as_ref().map(|partitions| partitions.value),
-            replicas: self.replicas.as_ref().map(|replicas| replicas.value),
-            configs: self
-                .settings
-                .iter()
-                .map(|(key, setting)| (key.clone(), setting.value.clone()))
-                .collect(),
-        }
+        let mut topic = NewTopic::new(&self.name);
+        topic.partitions = self.partitions.as_ref().map(|partitions| partitions.value);
+        topic.replicas = self.replicas.as_ref().map(|replicas| replicas.value);
+        self.settings.iter().fold(topic, |topic, (key, setting)| topic.config(key, &setting.value))
     }
 
     /// The line that a broker's error is about, or else that of the name.

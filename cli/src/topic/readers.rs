@@ -94,11 +94,7 @@ impl Readers {
     }
 
     async fn add_queues(&mut self, admin: &Admin, topics: &[&str]) -> Result<(), Error> {
-        let list = match admin.list_queues(false).await {
-            // A release without queues.
-            Err(error) if error.kind() == ErrorKind::Unsupported => return Ok(()),
-            list => list?,
-        };
+        let list = admin.list_queues(false).await?;
         let topics: BTreeSet<&str> = topics.iter().copied().collect();
 
         for queue in list.queues.iter().map(|listed| &listed.queue) {

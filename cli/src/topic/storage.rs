@@ -18,7 +18,7 @@ pub(super) struct RemoteDocument {
     failing: bool,
 }
 
-/// By partition. Older brokers have no tiered topics, and receive no request.
+/// By partition. A topic that was never tiered needs no request.
 pub(super) async fn load(
     admin: &Admin,
     topic: &TopicDescription,

@@ -63,7 +63,7 @@ impl Account {
         credential: Credential,
     ) -> Result<Account, Failure> {
         let mut brokers = context.config.brokers.clone();
-        let others = admin.describe_cluster().await?.brokers.into_iter().map(|broker| broker.address);
+        let others = admin.broker_addresses().await?.into_values();
         brokers.extend(others.filter(|other| !other.is_empty() && !context.config.brokers.contains(other)));
         let trust = Trust::of(context, admin)?;
         Ok(Account { brokers: brokers.join(","), trust, user: user.to_owned(), credential })

@@ -5,19 +5,16 @@ use std::collections::BTreeMap;
 use caudal_proto::{methods, v1 as wire};
 
 use super::Admin;
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 impl Admin {
     /// The annotations of all topics that have any and that the caller may describe, by topic name.
     ///
     /// # Errors
-    /// The call failed. A broker of a release without annotations returns none.
+    /// The call failed.
     pub async fn topic_annotations(&self) -> Result<BTreeMap<String, BTreeMap<String, String>>, Error> {
         let request = wire::GetTopicAnnotationsRequest::default();
-        let annotated = match self.client().call(methods::GET_TOPIC_ANNOTATIONS, request).await {
-            Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
-            response => response?.topics,
-        };
+        let annotated = self.client().call(methods::GET_TOPIC_ANNOTATIONS, request).await?.topics;
         Ok(annotated.into_iter().map(|topic| (topic.name, topic.annotations.into_iter().collect())).collect())
     }
 

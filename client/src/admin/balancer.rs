@@ -5,7 +5,8 @@ use std::time::Duration;
 use caudal_proto::{methods, v1 as wire};
 
 use super::cluster::non_empty;
-use crate::admin::Admin;
+use super::named_enum::named_enum;
+use crate::admin::{Admin, MoveReason, RunMode};
 use crate::error::Error;
 
 /// What the controller does without a command. Each mode includes those before it.
@@ -57,13 +58,13 @@ pub struct BalancerStatus {
     pub dead_after: Duration,
     /// See [`BalancerChange::bytes_per_second`].
     pub bytes_per_second: u64,
-    /// `idle`, `moving`, `waiting`, or `checking` if the controller has yet to examine the latest change.
-    pub state: String,
+    /// Whether it has work.
+    pub state: BalancerState,
     /// The moves in progress, including those of operators.
     pub moves: Vec<BalancerMove>,
     /// Moves that start as soon as others have finished.
     pub queued_moves: u64,
-    /// What the running and the queued moves have yet to copy. Sizes are known from format level 4 on.
+    /// What the running and the queued moves have yet to copy.
     pub remaining_bytes: u64,
     /// Work that cannot be done yet.
     pub waits: Vec<BalancerWait>,
@@ -71,6 +72,20 @@ pub struct BalancerStatus {
     pub nodes: Vec<BalancerNode>,
     /// How many partitions have pinned replicas or a pinned leader.
     pub pinned_partitions: u64,
+}
+
+named_enum! {
+    /// Whether the balancer has work.
+    BalancerState {
+        /// It has none.
+        Idle = "idle",
+        /// Moves are running or queued.
+        Moving = "moving",
+        /// Its work cannot be done yet.
+        Waiting = "waiting",
+        /// The controller has yet to examine the latest change.
+        Checking = "checking",
+    }
 }
 
 /// A move in progress.
@@ -85,8 +100,8 @@ pub struct BalancerMove {
     pub from: Vec<i32>,
     /// The brokers after the move.
     pub to: Vec<i32>,
-    /// `manual`, `takeover`, `repair`, `removal`, `disk`, `rack` or `balance`. Always `manual` below format level 4.
-    pub reason: String,
+    /// Why it moves.
+    pub reason: MoveReason,
     /// The total size of the replicas that it creates; 0 if that is not known.
     pub bytes: u64,
     /// How much of that has been copied.
@@ -119,7 +134,7 @@ pub struct BalancerNode {
     pub node_id: i32,
     /// For how long the current controller has seen it down; `None` if it is up.
     pub down_for: Option<Duration>,
-    /// The capacity of its disk; `None` until it has reported, which needs format level 4.
+    /// The capacity of its disk; `None` until it has reported.
     pub disk_bytes: Option<u64>,
     /// How much of that is used.
     pub disk_used_bytes: Option<u64>,
@@ -129,35 +144,35 @@ impl Admin {
     /// The balancer's settings and its current work.
     ///
     /// # Errors
-    /// `Unsupported` before release 0.4.0; or there is no controller.
+    /// There is no controller.
     pub async fn balancer_status(&self) -> Result<BalancerStatus, Error> {
         self.client().call(methods::DESCRIBE_BALANCER, wire::DescribeBalancerRequest {}).await.map(status)
     }
 
-    /// Changes the balancer's settings. Returns whether that activates format level 4, as [`Admin::upgrade_cluster`] does. With
-    /// `validate_only`, changes nothing.
+    /// Changes the balancer's settings.
     ///
     /// # Errors
-    /// `Invalid` if a value is out of range; or as for [`Admin::upgrade_cluster`].
+    /// `Invalid` if a value is out of range; or there is no controller.
     pub async fn configure_balancer(
         &self,
         change: &BalancerChange,
-        validate_only: bool,
-    ) -> Result<bool, Error> {
-        let mode = match change.mode {
+        mode: impl Into<RunMode>,
+    ) -> Result<(), Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
+        let balancer_mode = match change.mode {
             None => wire::BalancerMode::Unspecified,
             Some(BalancerMode::Manual) => wire::BalancerMode::Manual,
             Some(BalancerMode::Repair) => wire::BalancerMode::Repair,
             Some(BalancerMode::Full) => wire::BalancerMode::Full,
         };
         let request = wire::ConfigureBalancerRequest {
-            mode: mode.into(),
+            mode: balancer_mode.into(),
             paused: change.paused,
             dead_after_ms: change.dead_after.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
             bytes_per_second: change.bytes_per_second,
             validate_only,
         };
-        Ok(self.client().call(methods::CONFIGURE_BALANCER, request).await?.activates_level)
+        self.client().call(methods::CONFIGURE_BALANCER, request).await.map(drop)
     }
 
     /// Keeps the controller from starting balancing moves for a minute; repairs continue. Repeat the call while you carry out a
@@ -182,7 +197,7 @@ fn status(status: wire::DescribeBalancerResponse) -> BalancerStatus {
         partition: it.partition,
         from: it.from_nodes,
         to: it.to_nodes,
-        reason: it.reason,
+        reason: MoveReason::from_name(&it.reason),
         bytes: it.bytes,
         copied_bytes: it.copied_bytes,
         blocked: non_empty(it.blocked),
@@ -205,7 +220,7 @@ fn status(status: wire::DescribeBalancerResponse) -> BalancerStatus {
         paused: status.paused,
         dead_after: Duration::from_millis(status.dead_after_ms),
         bytes_per_second: status.bytes_per_second,
-        state: status.state,
+        state: BalancerState::from_name(&status.state),
         moves: moves.collect(),
         queued_moves: status.queued_moves,
         remaining_bytes: status.remaining_bytes,

@@ -4,13 +4,13 @@ use caudal_proto::rpc::Method;
 use caudal_proto::{methods, v1 as wire};
 use prost::Message;
 
-use crate::admin::{Admin, Demotion, FormatLevel};
+use crate::admin::{Admin, Demotion, FormatLevel, MoveOptions, RunMode};
 use crate::error::{Error, ErrorKind};
 
 /// A cluster, as one of its brokers sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ClusterState {
+pub struct ClusterDescription {
     /// Its id.
     pub cluster_id: String,
     /// The controller: the leader of the control partition, if there is one.
@@ -19,8 +19,8 @@ pub struct ClusterState {
     pub node_id: i32,
     /// Its brokers, by number.
     pub nodes: Vec<NodeState>,
-    /// `None` if the broker that responded does not report it.
-    pub format_level: Option<FormatLevel>,
+    /// Its format level.
+    pub format_level: FormatLevel,
 }
 
 /// A broker of a cluster.
@@ -55,52 +55,6 @@ pub struct NodeState {
     pub demotion: Option<Demotion>,
 }
 
-/// A partition, and the state of its replicas according to the last report of its leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionState {
-    /// Its topic's name.
-    pub topic: String,
-    /// The partition number.
-    pub partition: i32,
-    /// Its leader, if there is one.
-    pub leader_node: Option<i32>,
-    /// The leader's epoch.
-    pub leader_epoch: i32,
-    /// Its replicas. The first one is the preferred leader.
-    pub replicas: Vec<ReplicaState>,
-    /// The first offset that readers may not see.
-    pub high_watermark: i64,
-    /// The brokers to which its replicas are moving; empty if it does not move, or only for automatic balancing.
-    pub moving_to: Vec<i32>,
-    /// Why it accepts no writes on the broker that responded; empty if it does.
-    pub closed: String,
-}
-
-/// A partition, with its size on one broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PartitionUsage {
-    /// The partition and its replicas.
-    pub state: PartitionState,
-    /// The size of the replica on the broker that responded; 0 if it has none.
-    pub bytes: u64,
-    /// The rate limit of its move, if it is moving and has one.
-    pub move_bytes_per_second: Option<u64>,
-}
-
-/// A replica of a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaState {
-    /// The broker that has it.
-    pub node_id: i32,
-    /// Its id, which is never used again.
-    pub replica_id: u64,
-    /// Whether it votes.
-    pub voter: bool,
-    /// Whether it has everything that was committed a moment ago.
-    pub in_step: bool,
-}
-
 /// A problem that a broker has found on itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -124,7 +78,7 @@ pub struct ProblemReport {
     /// As [`Admin::warnings`].
     pub warnings: Vec<Problem>,
     /// Replicas that are not known to be healthy yet: `behind` if one has not caught up since it was opened, and `damaged` if its
-    /// repair has no verdict. They are normal for a moment, for example in a new topic. Brokers before release 0.8.0 report none.
+    /// repair has no verdict. They are normal for a moment, for example in a new topic.
     pub pending: Vec<Problem>,
 }
 
@@ -157,12 +111,14 @@ impl Admin {
     ///
     /// # Errors
     /// The call failed.
-    pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
+    pub async fn describe_cluster(&self) -> Result<ClusterDescription, Error> {
         let call = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {});
         let answer = call.await?;
-        let level = FormatLevel { active: answer.format_level, supported: answer.supported_format_level };
-        Ok(ClusterState {
-            format_level: (level.active > 0).then_some(level),
+        Ok(ClusterDescription {
+            format_level: FormatLevel {
+                active: answer.format_level,
+                supported: answer.supported_format_level,
+            },
             cluster_id: answer.cluster_id,
             control_leader: answer.control_leader,
             node_id: answer.node_id,
@@ -189,13 +145,12 @@ impl Admin {
     /// The problems that all reachable brokers have found on themselves.
     ///
     /// # Errors
-    /// `Unsupported` if the broker's release does not report problems; or the call failed.
+    /// The call failed.
     pub async fn problems(&self) -> Result<Vec<Problem>, Error> {
         Ok(self.problem_report().await?.problems)
     }
 
-    /// Conditions that need attention but do not make the cluster unhealthy, such as `budget-nearly-full`. Brokers before
-    /// release 0.4.0 report none.
+    /// Conditions that need attention but do not make the cluster unhealthy, such as `budget-nearly-full`.
     ///
     /// # Errors
     /// As for [`Admin::problems`].
@@ -218,13 +173,24 @@ impl Admin {
         })
     }
 
-    /// How far each broker is with reading its disk in search of damage. With `begin`, they start again, unless an earlier
-    /// request is still in progress.
+    /// Makes each broker read its disk in search of damage, unless an earlier request is still in progress.
     ///
     /// # Errors
-    /// `Unsupported` if the broker's release cannot do this; or the call failed.
-    pub async fn scrub(&self, begin: bool) -> Result<Vec<NodeScrub>, Error> {
-        let call = self.client().call(methods::SCRUB, wire::ScrubRequest { begin, own: false });
+    /// The call failed.
+    pub async fn start_scrub(&self) -> Result<Vec<NodeScrub>, Error> {
+        self.call_scrub(wire::ScrubRequest { begin: true, own: false }).await
+    }
+
+    /// The progress of each broker's scrub.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn scrub_status(&self) -> Result<Vec<NodeScrub>, Error> {
+        self.call_scrub(wire::ScrubRequest::default()).await
+    }
+
+    async fn call_scrub(&self, request: wire::ScrubRequest) -> Result<Vec<NodeScrub>, Error> {
+        let call = self.client().call(methods::SCRUB, request);
         let nodes = call.await?.nodes.into_iter().map(|node| NodeScrub {
             node_id: node.node_id,
             runs: node.runs,
@@ -237,40 +203,8 @@ impl Admin {
         Ok(nodes.collect())
     }
 
-    /// The location of the partitions of one topic, or of all topics; with `internal`, also of the brokers' own topics.
-    ///
-    /// # Errors
-    /// `NotFound`, or the call failed.
-    pub async fn partition_states(
-        &self,
-        topic: Option<&str>,
-        internal: bool,
-    ) -> Result<Vec<PartitionState>, Error> {
-        let request = wire::ListPartitionsRequest { topic: topic.unwrap_or_default().to_owned(), internal };
-        let call = self.client().call(methods::LIST_PARTITIONS, request);
-        Ok(call.await?.partitions.into_iter().map(state).collect())
-    }
-
-    /// The partitions of all topics except internal ones, with their sizes on the broker at `address`, or else on any broker.
-    ///
-    /// # Errors
-    /// `Unsupported` before release 0.3.0; or the call failed.
-    pub async fn partition_usage(&self, address: Option<&str>) -> Result<Vec<PartitionUsage>, Error> {
-        let call =
-            self.call_broker(address, methods::LIST_PARTITIONS, wire::ListPartitionsRequest::default());
-        let usage = |partition: wire::PartitionState| {
-            let old = "the broker's release does not report the sizes of partitions: upgrade all brokers";
-            Ok(PartitionUsage {
-                bytes: partition.bytes.ok_or_else(|| Error::new(ErrorKind::Unsupported, old))?,
-                move_bytes_per_second: partition.move_bytes_per_second,
-                state: state(partition),
-            })
-        };
-        call.await?.partitions.into_iter().map(usage).collect()
-    }
-
-    /// Starts to move a partition's replicas to these brokers; the first is the preferred leader. With `validate_only`, only
-    /// checks whether that is possible. From format level 4 on, the move pins the partition: see [`Admin::pin_partitions`].
+    /// Starts to move a partition's replicas to these brokers; the first is the preferred leader. Unless the move has a
+    /// [rate](MoveOptions::at_rate), it pins the partition: see [`Admin::pin_partitions`].
     ///
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
@@ -279,44 +213,17 @@ impl Admin {
         topic: &str,
         partition: i32,
         to: &[i32],
-        validate_only: bool,
+        options: impl Into<MoveOptions>,
     ) -> Result<(), Error> {
-        let (topic, to) = (topic.to_owned(), to.to_vec());
-        self.start_move(wire::MovePartitionRequest {
-            topic,
+        let MoveOptions { mode, bytes_per_second } = options.into();
+        let request = wire::MovePartitionRequest {
+            topic: topic.to_owned(),
             partition,
-            to,
-            validate_only,
-            ..Default::default()
-        })
-        .await
-    }
-
-    /// As [`Admin::move_partition`], but the new replicas are sent at most `bytes_per_second` (4,096 or more). Records that are
-    /// written during the move do not count against the limit. A broker before release 0.3.0 ignores the limit. This move
-    /// does not pin the partition.
-    ///
-    /// # Errors
-    /// As [`Admin::move_partition`]; `Unsupported` during an upgrade from such a release.
-    pub async fn move_partition_at_rate(
-        &self,
-        topic: &str,
-        partition: i32,
-        to: &[i32],
-        bytes_per_second: u64,
-    ) -> Result<(), Error> {
-        let (topic, to, bytes_per_second) = (topic.to_owned(), to.to_vec(), Some(bytes_per_second));
-        self.start_move(wire::MovePartitionRequest {
-            topic,
-            partition,
-            to,
+            to: to.to_vec(),
+            validate_only: mode == RunMode::ValidateOnly,
             bytes_per_second,
             ..Default::default()
-        })
-        .await
-    }
-
-    async fn start_move(&self, request: wire::MovePartitionRequest) -> Result<(), Error> {
+        };
         self.client().call(methods::MOVE_PARTITION, request).await.map(drop)
     }
 
@@ -347,16 +254,6 @@ impl Admin {
         let request = wire::DrainNodeRequest { node_id: node, drain };
         self.client().call(methods::DRAIN_NODE, request).await.map(drop)
     }
-
-    /// Moves a broker's replicas to others, and then removes the broker permanently. With `validate_only`, only checks whether
-    /// that is possible.
-    ///
-    /// # Errors
-    /// `NotFound`; `Invalid` if the other brokers cannot take over.
-    pub async fn remove_node(&self, node: i32, validate_only: bool) -> Result<(), Error> {
-        let request = wire::RemoveNodeRequest { node_id: node, validate_only, allow_upgrade: false };
-        self.client().call(methods::REMOVE_NODE, request).await.map(drop)
-    }
 }
 
 fn node_state(node: wire::NodeDescription) -> NodeState {
@@ -379,23 +276,4 @@ fn node_state(node: wire::NodeDescription) -> NodeState {
 
 pub(super) fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
-}
-
-pub(super) fn state(state: wire::PartitionState) -> PartitionState {
-    let replicas = state.replicas.into_iter().map(|replica| ReplicaState {
-        node_id: replica.node_id,
-        replica_id: replica.replica_id,
-        voter: replica.voter,
-        in_step: replica.in_step,
-    });
-    PartitionState {
-        topic: state.topic,
-        partition: state.partition,
-        leader_node: state.leader_node,
-        leader_epoch: state.leader_epoch,
-        replicas: replicas.collect(),
-        high_watermark: state.high_watermark,
-        moving_to: state.moving_to,
-        closed: state.closed,
-    }
 }

@@ -2,11 +2,11 @@
 
 use caudal_proto::{methods, v1 as wire};
 
-use crate::admin::Admin;
+use crate::admin::{Admin, RunMode};
 use crate::error::Error;
 
 /// The format level of a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FormatLevel {
     /// The level in use. Brokers cannot be downgraded to a release without it.
@@ -17,11 +17,12 @@ pub struct FormatLevel {
 
 impl Admin {
     /// Activates the supported format level, which cannot be undone, and returns the levels as they were before. With
-    /// `validate_only`, only checks whether that is possible.
+    /// [`RunMode::ValidateOnly`], only checks whether that is possible.
     ///
     /// # Errors
     /// `Unsupported` while a broker runs an older release; or the call failed.
-    pub async fn upgrade_cluster(&self, validate_only: bool) -> Result<FormatLevel, Error> {
+    pub async fn upgrade_cluster(&self, mode: impl Into<RunMode>) -> Result<FormatLevel, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::UpgradeClusterRequest { validate_only };
         let response = self.client().call(methods::UPGRADE_CLUSTER, request).await?;
         Ok(FormatLevel { active: response.previous_format_level, supported: response.format_level })

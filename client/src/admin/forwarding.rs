@@ -25,7 +25,7 @@ impl Admin {
         delay::check_forwarded(topic, names).map_err(|error| crate::delay::invalid(&error))
     }
 
-    /// The state of delayed delivery; `None` for a queue that does not forward, or from a broker before release 0.7.0.
+    /// The state of delayed delivery; `None` for a queue that does not forward.
     ///
     /// # Errors
     /// `NotFound`, or the call failed.
@@ -77,7 +77,7 @@ impl QueueBuilder {
     /// error names them.
     pub async fn create_with_report(mut self) -> Result<QueueReport, Error> {
         if self.request.delays {
-            return self.create_with_delays().await;
+            return self.send().await;
         }
         let admin = self.client.admin();
         let needed = complete(&mut self.request)?;

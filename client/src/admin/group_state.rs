@@ -5,6 +5,7 @@ use crate::topic::TopicId;
 
 /// Whether the broker or a member assigns a group's partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum GroupKind {
     /// The broker assigns them.
     Consumer,
@@ -18,6 +19,7 @@ pub enum GroupKind {
 
 /// The state of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum GroupState {
     /// It has no members.
     Empty,
@@ -46,7 +48,8 @@ pub struct GroupSummary {
 }
 
 /// All groups of a cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
 pub struct GroupList {
     /// The groups, by name.
     pub groups: Vec<GroupSummary>,
@@ -56,11 +59,19 @@ pub struct GroupList {
 
 /// Partitions of one topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TopicPartitions {
     /// The topic's name.
     pub topic: String,
     /// Their numbers; in some calls an empty list means all partitions.
     pub partitions: Vec<i32>,
+}
+
+impl TopicPartitions {
+    /// These partitions of a topic.
+    pub fn new(topic: impl Into<String>, partitions: Vec<i32>) -> Self {
+        TopicPartitions { topic: topic.into(), partitions }
+    }
 }
 
 /// Everything about a group.
@@ -110,7 +121,8 @@ pub struct GroupMember {
 }
 
 /// How far a group has read a partition.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
 pub struct GroupPartition {
     /// The topic's id.
     pub topic_id: TopicId,
@@ -151,6 +163,7 @@ pub struct GroupExplanation {
 
 /// The new place of committed offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum SeekTo {
     /// The first record of the log.
     Start,
@@ -168,6 +181,7 @@ pub enum SeekTo {
 
 /// A committed offset that was moved, or that would be moved.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct SoughtPartition {
     /// The topic's name.
     pub topic: String,
@@ -191,6 +205,7 @@ pub struct DeletedGroup {
 
 /// An offset that a group has committed, or had.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CommittedOffset {
     /// The topic's name.
     pub topic: String,

@@ -8,7 +8,7 @@ use super::group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupList, SeekTo, SoughtPartition,
     TopicPartitions,
 };
-use super::{Admin, group_wire as convert, owned};
+use super::{Admin, RunMode, group_wire as convert, owned};
 use crate::error::Error;
 use crate::topic::Each;
 
@@ -44,7 +44,7 @@ impl Admin {
         Ok(GroupExplanation { text: answer.text, cause: answer.cause })
     }
 
-    /// Moves a group's committed offsets. Returns each partition's offset before and after. With `validate_only`, only returns
+    /// Moves a group's committed offsets. Returns each partition's offset before and after. With [`RunMode::ValidateOnly`], only returns
     /// what would change. The group must have no members.
     ///
     /// Without `topics`, this moves every partition for which the group has a committed offset; with [`SeekTo::Group`], every
@@ -59,8 +59,9 @@ impl Admin {
         name: &str,
         to: SeekTo,
         topics: Vec<TopicPartitions>,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Vec<SoughtPartition>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::SeekGroupRequest {
             group_id: name.to_owned(),
             to: Some(convert::seek_to(to)),
@@ -71,7 +72,7 @@ impl Admin {
         Ok(call.await?.partitions.into_iter().map(convert::sought).collect())
     }
 
-    /// Deletes groups with everything that they committed. Each can fail on its own. With `validate_only`, returns what would
+    /// Deletes groups with everything that they committed. Each can fail on its own. With [`RunMode::ValidateOnly`], returns what would
     /// be deleted.
     ///
     /// # Errors
@@ -79,15 +80,16 @@ impl Admin {
     pub async fn delete_groups(
         &self,
         names: &[&str],
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Each<DeletedGroup>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::DeleteGroupsRequest { group_ids: owned(names), validate_only };
         let call = self.client().call(methods::DELETE_GROUPS, request);
         Ok(call.await?.groups.into_iter().map(convert::deleted).collect())
     }
 
     /// Deletes a group's committed offsets for partitions, and returns them. A topic without partitions means all its
-    /// partitions. With `validate_only`, only returns what would be deleted.
+    /// partitions. With [`RunMode::ValidateOnly`], only returns what would be deleted.
     ///
     /// # Errors
     /// `NotFound`; `Invalid` if a member subscribes to one of these topics; `UnknownOutcome` if the broker was lost during the
@@ -96,8 +98,9 @@ impl Admin {
         &self,
         name: &str,
         topics: Vec<TopicPartitions>,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Vec<CommittedOffset>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::DeleteOffsetsRequest {
             group_id: name.to_owned(),
             topics: convert::named(topics),

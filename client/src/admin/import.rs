@@ -227,7 +227,7 @@ impl Admin {
         request: &wire::ListImportsRequest,
         attempts: &Attempts,
     ) -> Result<(), Error> {
-        for node in self.cluster_state().await?.nodes.iter().filter(|node| !node.address.is_empty()) {
+        for node in self.describe_cluster().await?.nodes.iter().filter(|node| !node.address.is_empty()) {
             // A broker that counts as down is asked too: it may only have been slow.
             let importing = match attempts.call(&node.address, methods::LIST_IMPORTS, request.clone()).await {
                 Err(_) if !node.up => continue,

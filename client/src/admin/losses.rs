@@ -51,7 +51,7 @@ impl Admin {
     /// The records of a partition that no replica has any more.
     ///
     /// # Errors
-    /// `NotFound`; `Unsupported` before release 0.8.0; `Invalid` if no replica responds, or if the partition is compacted and a
+    /// `NotFound`; `Invalid` if no replica responds, or if the partition is compacted and a
     /// broker that may have the records is down.
     pub async fn partition_losses(&self, topic: &str, partition: i32) -> Result<PartitionLosses, Error> {
         let request = wire::DescribeLossesRequest { topic: topic.to_owned(), partition, own: false };

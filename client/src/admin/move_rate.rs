@@ -18,7 +18,7 @@ pub struct NodeMoveRate {
     pub bytes_per_second: u64,
     /// Its `cluster.move_bytes_per_second`, which applies again after a restart.
     pub configured_bytes_per_second: u64,
-    /// Set if the broker is down or runs an older release. Its rates are then unknown and given as 0, and it may have missed a change.
+    /// Set if the broker is down. Its rates are then unknown and given as 0, and it may have missed a change.
     pub error: Option<String>,
 }
 
@@ -26,7 +26,7 @@ impl Admin {
     /// The move rate of each broker.
     ///
     /// # Errors
-    /// `Unsupported` before release 0.6.0; or the call failed.
+    /// The call failed.
     pub async fn move_rates(&self) -> Result<Vec<NodeMoveRate>, Error> {
         self.call_move_rate(wire::MoveRateRequest::default()).await
     }
@@ -42,7 +42,7 @@ impl Admin {
     }
 
     /// How long the running and the queued moves will take at the pace of the last minute. `None` if there is no measurable
-    /// progress, or the controller runs a release before 0.6.0.
+    /// progress.
     ///
     /// # Errors
     /// As for [`Admin::balancer_status`].

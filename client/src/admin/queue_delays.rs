@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use caudal_proto::{methods, v1 as wire};
 
-use super::queue_state::{QueueForwarding, QueueReport};
+use super::queue_state::QueueForwarding;
 use super::{Admin, QueueBuilder};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 /// The result of [`Admin::waiting_jobs`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +34,7 @@ pub struct WaitingJob {
 }
 
 impl Admin {
-    /// The state of the timer of a queue with [delays](QueueBuilder::delays). `None` for another queue, or from a broker of
-    /// release 0.7.0.
+    /// The state of the timer of a queue with [delays](QueueBuilder::delays). `None` for another queue.
     ///
     /// # Errors
     /// `NotFound`, or the call failed.
@@ -47,7 +46,7 @@ impl Admin {
     /// 0 means 100.
     ///
     /// # Errors
-    /// `NotFound`; `Denied` without `read` on the inputs and the waiting topic; `Unsupported` from a broker of release 0.7.0.
+    /// `NotFound`; `Denied` without `read` on the inputs and the waiting topic.
     pub async fn waiting_jobs(&self, name: &str, limit: u32) -> Result<WaitingJobs, Error> {
         let request = wire::ListWaitingJobsRequest { queue: name.to_owned(), limit };
         let response = self.client().call(methods::LIST_WAITING_JOBS, request).await?;
@@ -74,32 +73,5 @@ impl QueueBuilder {
     pub fn delays(mut self, delays: bool) -> Self {
         self.request.delays = delays;
         self
-    }
-
-    /// Release 0.7.0 ignores the field `delays`, and would create a queue that delivers every job immediately.
-    pub(super) async fn create_with_delays(self) -> Result<QueueReport, Error> {
-        let unsupported = || {
-            let message =
-                "this broker cannot create a queue with delays: upgrade all brokers to a release after 0.7.0";
-            Error::new(ErrorKind::Unsupported, message)
-        };
-        let planned = match self.clone().validate_only(true).send().await {
-            Ok(planned) if planned.queue.has_delays() => planned,
-            // A newer broker would create the topic.
-            Err(error) if error.reason() != Some(wire::Reason::UnknownTopic) => return Err(error),
-            _ => return Err(unsupported()),
-        };
-        if self.request.validate_only {
-            return Ok(planned);
-        }
-
-        let admin = self.client.admin();
-        let report = self.send().await?;
-        // During a rolling upgrade, the second request can reach another broker.
-        if !report.queue.has_delays() {
-            admin.delete_queue(&report.queue.name, false).await?;
-            return Err(unsupported());
-        }
-        Ok(report)
     }
 }

@@ -70,7 +70,7 @@ pub struct QueueReport {
     pub created_topics: Vec<String>,
     /// The topics that were deleted with it.
     pub deleted_topics: Vec<String>,
-    /// What a person should know, such as the number of delayed jobs that are given up. Release 0.7.0 has none.
+    /// What a person should know, such as the number of delayed jobs that are given up.
     pub warnings: Vec<String>,
 }
 
@@ -214,7 +214,7 @@ pub struct QueuePartition {
     pub end_offset: Option<i64>,
     /// Unfinished records, including unread records that the filter will skip.
     pub lag: Option<i64>,
-    /// Finished offsets after `start_offset`; see [`Admin::describe_queue_with_finished`](crate::Admin::describe_queue_with_finished).
+    /// Finished offsets after `start_offset`; see [`Admin::export_queue`](crate::Admin::export_queue).
     pub finished: Vec<RangeInclusive<i64>>,
 }
 

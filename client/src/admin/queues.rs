@@ -3,9 +3,9 @@
 use caudal_proto::{methods, v1 as wire};
 
 use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition, QueueReport};
-use super::{Admin, SoughtPartition, group_wire, queue_wire as convert};
+use super::{Admin, RunMode, SoughtPartition, group_wire, queue_wire as convert};
 use crate::client::Client;
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 impl Admin {
     /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
@@ -25,19 +25,21 @@ impl Admin {
     ///
     /// # Errors
     /// `NotFound`; `UnknownOutcome` if the broker was lost during the call.
-    pub async fn delete_queue(&self, name: &str, validate_only: bool) -> Result<Queue, Error> {
+    pub async fn delete_queue(&self, name: &str, mode: impl Into<RunMode>) -> Result<Queue, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         Ok(self.delete_queue_with_report(name, validate_only).await?.queue)
     }
 
-    /// Like [`Admin::delete_queue`], with the side effects. Use `validate_only` to learn whether delayed jobs would be given up.
+    /// Like [`Admin::delete_queue`], with the side effects. Use [`RunMode::ValidateOnly`] to learn whether delayed jobs would be given up.
     ///
     /// # Errors
     /// Those of [`Admin::delete_queue`].
     pub async fn delete_queue_with_report(
         &self,
         name: &str,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<QueueReport, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::DeleteQueueRequest { queue: name.to_owned(), validate_only };
         convert::report(self.client().call(methods::DELETE_QUEUE, request).await?)
     }
@@ -59,24 +61,24 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue(&self, name: &str) -> Result<QueueDescription, Error> {
-        self.request_queue(name, false).await
+        self.request_queue(wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: false }).await
     }
 
-    /// Like [`Admin::describe_queue`], with the first 10,000 spans of records that were finished out of order.
+    /// A queue as a backup or a standby copies it: with the first 10,000 spans of records that were finished out of order, and
+    /// without the state of its timer, which is a queue of its own.
     ///
     /// # Errors
     /// `NotFound`, or the call failed.
-    pub async fn describe_queue_with_finished(&self, name: &str) -> Result<QueueDescription, Error> {
-        self.request_queue(name, true).await
+    pub async fn export_queue(&self, name: &str) -> Result<QueueDescription, Error> {
+        self.request_queue(wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: true }).await
     }
 
-    async fn request_queue(&self, name: &str, with_finished: bool) -> Result<QueueDescription, Error> {
-        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
+    async fn request_queue(&self, request: wire::DescribeQueueRequest) -> Result<QueueDescription, Error> {
         convert::description(self.client().call(methods::DESCRIBE_QUEUE, request).await?)
     }
 
     /// Replays or skips records, even while the queue has receivers, whose leases end. Returns each partition's start offset
-    /// before and after. With `validate_only`, only returns what would change.
+    /// before and after. With [`RunMode::ValidateOnly`], only returns what would change.
     ///
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
@@ -84,22 +86,14 @@ impl Admin {
         &self,
         name: &str,
         to: QueuePosition,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Vec<SoughtPartition>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request =
             wire::SeekQueueRequest { queue: name.to_owned(), to: Some(convert::position(to)), validate_only };
         let response = self.client().call(methods::SEEK_QUEUE, request).await?;
         Ok(response.partitions.into_iter().map(group_wire::sought).collect())
     }
-}
-
-/// Release 0.3.0 ignores the owner in a request, and makes the caller the owner.
-fn check_owners_supported(validated: &wire::Queue) -> Result<(), Error> {
-    if validated.owner.is_empty() {
-        let message = "this broker cannot set the owner of a queue: upgrade it to 0.4.0 or later";
-        return Err(Error::new(ErrorKind::Unsupported, message));
-    }
-    Ok(())
 }
 
 /// A queue to create; see [`Admin::new_queue`].
@@ -163,12 +157,6 @@ impl QueueBuilder {
 
     /// Creates the queue from existing topics.
     pub(super) async fn send(self) -> Result<QueueReport, Error> {
-        if !self.request.owner.is_empty() {
-            let check = wire::CreateQueueRequest { validate_only: true, ..self.request.clone() };
-            check_owners_supported(
-                &self.client.call_idempotent_if(true, methods::CREATE_QUEUE, check).await?,
-            )?;
-        }
         let validate_only = self.request.validate_only;
         let report = convert::report(self.client.call(methods::CREATE_QUEUE, self.request).await?)?;
         if !validate_only {
@@ -241,12 +229,6 @@ impl QueueAlteration {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
     pub async fn apply(self) -> Result<Queue, Error> {
-        if !self.request.owner.is_empty() {
-            let check = wire::AlterQueueRequest { validate_only: true, ..self.request.clone() };
-            check_owners_supported(
-                &self.client.call_idempotent_if(true, methods::ALTER_QUEUE, check).await?,
-            )?;
-        }
         let adds_topics = !self.request.add_topics.is_empty() && !self.request.validate_only;
         let keeps_topics = self.request.remove_topics.is_empty();
         let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);

@@ -10,7 +10,7 @@ impl Admin {
     /// The number of records from an offset to the end of its partition. `from` has one offset for each partition.
     ///
     /// Deleted records, and offsets that a recovery has skipped, are not counted. The result is an upper bound with compaction or
-    /// transactions, and with brokers before release 0.4.0.
+    /// transactions.
     ///
     /// # Errors
     /// See [`Admin::list_offsets`].

@@ -1,14 +1,14 @@
 //! Recovery of partitions that have lost a majority of their replicas.
 
-use std::collections::BTreeMap;
-
 use caudal_proto::{methods, v1 as wire};
 
-use crate::admin::Admin;
+use super::named_enum::named_enum;
+use crate::admin::{Admin, RunMode};
 use crate::error::Error;
 
 /// What a recovery does, or would do.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Recovery {
     /// The broker whose replica the partition continues from.
     pub node_id: i32,
@@ -26,47 +26,50 @@ pub struct Recovery {
     pub replicas: Vec<ReplicaRemains>,
     /// The brokers that the replicas will be on.
     pub to: Vec<i32>,
+    /// Damaged records among those that are kept: first and last offset. `None` if the broker that has them has not
+    /// reported this.
+    pub damaged: Option<Vec<(i64, i64)>>,
 }
 
 /// What is left of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ReplicaRemains {
     /// The broker that has it.
     pub node_id: i32,
     /// Its id.
     pub replica_id: u64,
-    /// `whole`, `damaged`, `lost-end`, `lost-log`, `closed`, or `silent` if its broker does not respond.
-    pub condition: String,
+    /// The state of its log.
+    pub condition: ReplicaCondition,
     /// The offset after its last record, if it is known.
     pub next_offset: Option<i64>,
     /// How many synced entries after its last one are lost.
     pub missing_entries: u64,
+    /// How many offsets of compacted records it has yet to fetch from another replica.
+    pub missing_offsets: u64,
 }
 
-/// The effect that a recovery would have.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RecoveryPlan {
-    /// What would be kept, and what would be lost at the end.
-    pub recovery: Recovery,
-    /// Damaged records among those that would be kept: first and last offset. `None` if the broker that has them does not
-    /// report this.
-    pub damaged: Option<Vec<(i64, i64)>>,
-}
-
-/// The effect that a recovery would have, with what the replicas of a compacted partition lack.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RecoveryDetails {
-    /// What would be kept, and what would be lost.
-    pub plan: RecoveryPlan,
-    /// By replica id: how many offsets of compacted records the replica has yet to fetch from another one.
-    pub missing_offsets: BTreeMap<u64, u64>,
+named_enum! {
+    /// The state of a replica's log.
+    ReplicaCondition {
+        /// It is intact.
+        Intact = "whole",
+        /// Some of its records are damaged.
+        Damaged = "damaged",
+        /// Its last entries are missing, or may be.
+        LostEnd = "lost-end",
+        /// It is missing entirely.
+        LostLog = "lost-log",
+        /// The replica cannot start.
+        Closed = "closed",
+        /// Its broker does not respond.
+        Silent = "silent",
+    }
 }
 
 impl Admin {
     /// Lets a partition that has no intact majority of replicas continue from the best one that is left. What other replicas
-    /// had beyond that is lost permanently. With `validate_only`, only returns what would happen.
+    /// had beyond that is lost permanently. With [`RunMode::ValidateOnly`], only returns what would happen.
     ///
     /// A damaged replica first fetches what the other running ones have. If that outlasts the request timeout, call again.
     ///
@@ -77,83 +80,65 @@ impl Admin {
         &self,
         topic: &str,
         partition: i32,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Recovery, Error> {
-        self.recover(topic, partition, validate_only, false).await.map(recovery)
+        let validate_only = mode.into() == RunMode::ValidateOnly;
+        self.recover(wire::RecoverPartitionRequest { validate_only, ..request(topic, partition) }).await
     }
 
     /// Continues a tiered partition from remote storage, if later objects there have stopped its uploads, as after restoring an
     /// older data directory. The records from [`Recovery::lost_from`] to before [`Recovery::known_end`] are replaced by those
-    /// in remote storage, unless they continue them. With `validate_only`, only returns what would happen.
+    /// in remote storage, unless they continue them. With [`RunMode::ValidateOnly`], only returns what would happen.
     ///
     /// # Errors
-    /// `NotFound`; `Invalid` if nothing stops its uploads, if another cluster owns the objects, or before release 0.5.0;
+    /// `NotFound`; `Invalid` if nothing stops its uploads, or if another cluster owns the objects;
     /// `UnknownOutcome` if the broker was lost during the call.
     pub async fn adopt_remote_partition(
         &self,
         topic: &str,
         partition: i32,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Recovery, Error> {
-        self.recover(topic, partition, validate_only, true).await.map(recovery)
-    }
-
-    /// What [`Admin::recover_partition`] would do, and which of the remaining records are damaged.
-    ///
-    /// # Errors
-    /// `NotFound`; `Invalid` if a majority is intact.
-    pub async fn plan_recovery(&self, topic: &str, partition: i32) -> Result<RecoveryPlan, Error> {
-        Ok(self.recovery_details(topic, partition).await?.plan)
-    }
-
-    /// As [`Admin::plan_recovery`], with what the replicas of a compacted partition lack.
-    ///
-    /// # Errors
-    /// `NotFound`; `Invalid` if a majority is intact.
-    pub async fn recovery_details(&self, topic: &str, partition: i32) -> Result<RecoveryDetails, Error> {
-        let mut answer = self.recover(topic, partition, true, false).await?;
-        let missing_offsets = answer.replicas.iter().map(|it| (it.replica_id, it.missing_offsets)).collect();
-        let damaged = answer.damaged.take().map(|damaged| damaged.ranges.into_iter());
-        let damaged =
-            damaged.map(|ranges| ranges.map(|range| (range.first_offset, range.last_offset)).collect());
-        Ok(RecoveryDetails { plan: RecoveryPlan { recovery: recovery(answer), damaged }, missing_offsets })
+        let validate_only = mode.into() == RunMode::ValidateOnly;
+        self.recover(wire::RecoverPartitionRequest {
+            validate_only,
+            adopt_remote: true,
+            ..request(topic, partition)
+        })
+        .await
     }
 
     /// Gives up the records of a compacted partition that no replica has, so that reading and cleaning continue. Afterwards,
     /// deleted keys may reappear, and other keys may have an older value or none. Returns the first and last offset of each
-    /// range; none if nothing is lost. With `validate_only`, only returns them.
+    /// range; none if nothing is lost. With [`RunMode::ValidateOnly`], only returns them.
     ///
     /// # Errors
-    /// `NotFound`; `Invalid` if a broker that may have the records is down or has not responded; `Unsupported` before
-    /// release 0.3.0; `UnknownOutcome` if the broker was lost during the call.
+    /// `NotFound`; `Invalid` if a broker that may have the records is down or has not responded; `UnknownOutcome` if the
+    /// broker was lost during the call.
     pub async fn skip_lost_offsets(
         &self,
         topic: &str,
         partition: i32,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Vec<(i64, i64)>, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let topic = topic.to_owned();
         let request = wire::SkipLostOffsetsRequest { topic, partition, accept_loss: true, validate_only };
         let call = self.client().call(methods::SKIP_LOST_OFFSETS, request);
         Ok(call.await?.skipped.into_iter().map(|range| (range.first_offset, range.last_offset)).collect())
     }
 
-    async fn recover(
-        &self,
-        topic: &str,
-        partition: i32,
-        validate_only: bool,
-        adopt_remote: bool,
-    ) -> Result<wire::RecoverPartitionResponse, Error> {
-        let topic = topic.to_owned();
-        let request = wire::RecoverPartitionRequest {
-            topic,
-            partition,
-            accept_loss: true,
-            validate_only,
-            adopt_remote,
-        };
-        self.client().call(methods::RECOVER_PARTITION, request).await
+    async fn recover(&self, request: wire::RecoverPartitionRequest) -> Result<Recovery, Error> {
+        self.client().call(methods::RECOVER_PARTITION, request).await.map(recovery)
+    }
+}
+
+fn request(topic: &str, partition: i32) -> wire::RecoverPartitionRequest {
+    wire::RecoverPartitionRequest {
+        topic: topic.to_owned(),
+        partition,
+        accept_loss: true,
+        ..Default::default()
     }
 }
 
@@ -161,9 +146,10 @@ fn recovery(recovery: wire::RecoverPartitionResponse) -> Recovery {
     let remains = |remains: wire::ReplicaRemains| ReplicaRemains {
         node_id: remains.node_id,
         replica_id: remains.replica_id,
-        condition: remains.condition,
+        condition: ReplicaCondition::from_name(&remains.condition),
         next_offset: remains.next_offset,
         missing_entries: remains.missing_entries,
+        missing_offsets: remains.missing_offsets,
     };
     Recovery {
         node_id: recovery.node_id,
@@ -174,5 +160,8 @@ fn recovery(recovery: wire::RecoverPartitionResponse) -> Recovery {
         resume_at: recovery.resume_at,
         replicas: recovery.replicas.into_iter().map(remains).collect(),
         to: recovery.to,
+        damaged: recovery
+            .damaged
+            .map(|damaged| damaged.ranges.iter().map(|it| (it.first_offset, it.last_offset)).collect()),
     }
 }

@@ -11,7 +11,7 @@ use caudal_proto::redrive::{self, Letters, PROGRESS_ANNOTATION, Plan};
 use self::calls::Calls;
 pub use self::dead_letters::DeadLetter;
 pub use self::discard::Discarded;
-use super::Admin;
+use super::{Admin, RunMode};
 use crate::consumer::Isolation;
 use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
@@ -82,14 +82,15 @@ impl Admin {
     }
 
     /// Produces a queue's dead letters to their source partitions again, up to the present end of its dead letter topic. Other
-    /// queues skip the copies; consumers of the topic see them. With `validate_only`, only counts them.
+    /// queues skip the copies; consumers of the topic see them. With [`RunMode::ValidateOnly`], only counts them.
     ///
     /// A call continues where the previous one stopped. After an interruption, or with concurrent calls, some records may be
     /// produced twice. The progress is stored with [`Admin::alter_queue`], whose permissions are needed.
     ///
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading and producing.
-    pub async fn redrive_queue(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
+    pub async fn redrive_queue(&self, name: &str, mode: impl Into<RunMode>) -> Result<Redriven, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         self.redrive(name).validate_only(validate_only).run().await
     }
 
@@ -104,8 +105,9 @@ impl Admin {
         name: &str,
         partition: i32,
         offset: i64,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Redriven, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         self.redrive(name).letter(partition, offset).validate_only(validate_only).run().await
     }
 

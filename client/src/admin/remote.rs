@@ -117,11 +117,21 @@ impl RemoteVerification {
     }
 }
 
+/// How much [`Admin::preview_remote_partition`] reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PreviewDepth {
+    /// Only enough to find the offsets.
+    Offsets,
+    /// A broker also downloads and checks the objects.
+    Objects,
+}
+
 impl Admin {
     /// The topics in the remote store, including those of other clusters.
     ///
     /// # Errors
-    /// `Busy` if the store is unavailable; `Unsupported` before release 0.4.0.
+    /// `Busy` if the store is unavailable.
     pub async fn list_remote_topics(&self) -> Result<RemoteTopics, Error> {
         let response =
             self.client().call(methods::LIST_REMOTE_TOPICS, wire::ListRemoteTopicsRequest {}).await?;
@@ -185,17 +195,17 @@ impl Admin {
         Ok(result)
     }
 
-    /// What a recovery of the topic with this id would find in one partition, if `configs` replaced its settings. With `verify`,
-    /// a broker also downloads and checks the objects. It only reads the store, so the topic's cluster may be running.
+    /// What a recovery of the topic with this id would find in one partition, if `configs` replaced its settings.
+    /// It only reads the store, so the topic's cluster may be running.
     ///
     /// # Errors
-    /// `Invalid` if the store lacks the partition; `Busy` if it is unavailable; `Unsupported` before release 0.5.0.
+    /// `Invalid` if the store lacks the partition; `Busy` if it is unavailable.
     pub async fn preview_remote_partition(
         &self,
         id: &str,
         partition: i32,
         configs: &BTreeMap<String, String>,
-        verify: bool,
+        depth: PreviewDepth,
     ) -> Result<RemotePreview, Error> {
         let call = |cursor| {
             let (id, configs) = (id.to_owned(), configs.clone().into_iter().collect());
@@ -205,7 +215,7 @@ impl Admin {
         let (mut page, mut contents) = (call(String::new()).await?, RemoteVerification::default());
         contents.offsets = RemoteOffsets { start: page.log_start, end: page.end_offset, recovered_end: 0 };
         let retained_start = page.retained_start;
-        while verify && !page.cursor.is_empty() {
+        while depth == PreviewDepth::Objects && !page.cursor.is_empty() {
             page = call(page.cursor).await?;
             contents.add(page.objects, page.bytes, std::mem::take(&mut page.damage));
         }

@@ -34,7 +34,7 @@ impl Admin {
     /// if the topic does not exist or the user may not describe it.
     ///
     /// # Errors
-    /// `Unsupported` if the broker's release has no statistics; or the call failed.
+    /// The call failed.
     pub async fn tiered_storage(&self, topic: &str) -> Result<Vec<PartitionStorage>, Error> {
         let request = wire::GetStatisticsRequest { topic: topic.to_owned(), ..Default::default() };
         let partitions = self.client().call(methods::GET_STATISTICS, request).await?.partitions;

@@ -13,16 +13,13 @@ use caudal_proto::v1::Reason;
 
 pub use self::plan::ReplicaMove;
 use self::plan::{Stage, nodes_of, stage, takes_replicas};
-use super::{Admin, NodeState, PartitionPlacement};
+use super::{Admin, MoveOptions, NodeState, PartitionScope, PartitionState, RunMode};
 use crate::clock;
 use crate::config::{
     REPLICATION_DOWN_GRACE, REPLICATION_PATIENCE, REPLICATION_PAUSE, REPLICATION_PAUSE_PER_POLL,
     REPLICATION_RATE, REPLICATION_SLOT_BYTES, REPLICATION_SLOTS, REPLICATION_SLOTS_PER_MOVE,
 };
 use crate::error::{Error, ErrorKind};
-
-/// From this format level on, a move without a rate pins its partition.
-const PINS_LEVEL: u32 = 4;
 
 /// A plan to raise the replication factor of topics, which [`Replication::advance`] carries out. If it is dropped, the moves
 /// that have started continue, and no others start.
@@ -33,7 +30,6 @@ pub struct Replication {
     /// `None` selects all topics.
     topics: Option<BTreeSet<String>>,
     replicas: usize,
-    moves_pin: bool,
     pending: Vec<Pending>,
     deferred: usize,
     finished: usize,
@@ -115,7 +111,6 @@ impl Admin {
             admin: self.clone(),
             topics: topics.map(|names| names.iter().map(|name| (*name).to_owned()).collect()),
             replicas: replicas.unsigned_abs() as usize,
-            moves_pin: false,
             pending: Vec::new(),
             deferred: 0,
             finished: 0,
@@ -125,7 +120,7 @@ impl Admin {
         replication.plan().await?;
         // This checks the permission to move partitions.
         if let Some(first) = replication.moves().find(|planned| !planned.in_progress) {
-            self.move_partition(&first.topic, first.partition, &first.to, true).await?;
+            self.move_partition(&first.topic, first.partition, &first.to, RunMode::ValidateOnly).await?;
         }
         Ok(replication)
     }
@@ -166,8 +161,6 @@ impl Replication {
 
     /// Replaces the pending moves with a plan for the cluster's current state.
     async fn plan(&mut self) -> Result<(), Error> {
-        self.moves_pin =
-            self.admin.cluster_state().await?.format_level.is_some_and(|level| level.active >= PINS_LEVEL);
         let deadline = clock::now() + REPLICATION_DOWN_GRACE;
         let plan = loop {
             let survey = survey::collect(&self.admin, self.topics.as_ref(), self.replicas).await?;
@@ -187,8 +180,8 @@ impl Replication {
 
     async fn step(&mut self) -> Result<Option<ReplicationProgress>, Error> {
         let began = clock::now();
-        let nodes = self.admin.cluster_state().await?.nodes;
-        let placements = self.admin.partition_placements(None, false).await?;
+        let nodes = self.admin.describe_cluster().await?.nodes;
+        let placements = self.admin.partition_states(PartitionScope::UserTopics).await?;
         self.pause = self.pause.max((clock::now() - began) * REPLICATION_PAUSE_PER_POLL);
 
         let is_current = self.check_moves(&nodes, &placements)?;
@@ -206,9 +199,9 @@ impl Replication {
     }
 
     /// Removes the moves that have finished. Returns whether the others still fit the cluster's state.
-    fn check_moves(&mut self, nodes: &[NodeState], placements: &[PartitionPlacement]) -> Result<bool, Error> {
-        let by_name: BTreeMap<(&str, i32), &PartitionPlacement> =
-            placements.iter().map(|it| ((it.state.topic.as_str(), it.state.partition), it)).collect();
+    fn check_moves(&mut self, nodes: &[NodeState], placements: &[PartitionState]) -> Result<bool, Error> {
+        let by_name: BTreeMap<(&str, i32), &PartitionState> =
+            placements.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect();
         let mut is_current = true;
         let mut cancelled = None;
         self.pending.retain_mut(|pending| {
@@ -225,7 +218,7 @@ impl Replication {
                 }
                 Stage::Moving => {
                     // A repair may have replaced one of the brokers.
-                    planned.to.clone_from(&placement.state.moving_to);
+                    planned.to.clone_from(&placement.moving_to);
                     planned.in_progress = true;
                     pending.requested = None;
                 }
@@ -273,12 +266,10 @@ impl Replication {
                 break;
             }
             self.has_started = true;
-            let response = if self.moves_pin {
-                self.admin.move_partition_at_rate(topic, *partition, to, REPLICATION_RATE).await
-            } else {
-                // A rate could activate a format level.
-                self.admin.move_partition(topic, *partition, to, false).await
-            };
+            let response = self
+                .admin
+                .move_partition(topic, *partition, to, MoveOptions::at_rate(REPLICATION_RATE))
+                .await;
             match response {
                 // The next poll shows what has happened to the partition.
                 Err(error) if matches!(error.reason(), Some(Reason::MoveUnderWay | Reason::UnknownTopic)) => {
@@ -292,7 +283,7 @@ impl Replication {
 }
 
 /// Whether the partition is where it was when its move was planned, and the brokers still accept that move.
-fn can_start(planned: &ReplicaMove, placement: &PartitionPlacement, nodes: &[NodeState]) -> bool {
+fn can_start(planned: &ReplicaMove, placement: &PartitionState, nodes: &[NodeState]) -> bool {
     let accepts = |id: &i32| {
         let node = nodes.iter().find(|node| node.node_id == *id);
         node.is_some_and(|node| if planned.from.contains(id) { !node.removing } else { takes_replicas(node) })

@@ -18,35 +18,50 @@ pub use self::types::{
 use crate::client::Client;
 use crate::error::Error;
 
-/// The cluster's schema registry. With a broker that has none, every call fails with
-/// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported).
+/// The cluster's schema registry.
 #[derive(Debug, Clone)]
 pub struct SchemaRegistry {
     pub(crate) client: Client,
+    includes_deleted: bool,
+}
+
+/// How [`SchemaRegistry::delete`] deletes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Deletion {
+    /// Hides the versions. Their ids still resolve.
+    Soft,
+    /// Removes versions that are already soft-deleted.
+    Permanent,
 }
 
 impl Client {
     /// Registers, finds and deletes schemas.
     pub fn schemas(&self) -> SchemaRegistry {
-        SchemaRegistry { client: self.clone() }
+        SchemaRegistry { client: self.clone(), includes_deleted: false }
     }
 }
 
 impl SchemaRegistry {
-    /// The subjects that the caller may read. `deleted` includes soft-deleted versions, and subjects that have only settings.
+    /// A handle whose `subjects`, `subject` and `by_subject` also find soft-deleted versions, and subjects that have only settings.
+    #[must_use]
+    pub fn including_deleted(&self) -> SchemaRegistry {
+        SchemaRegistry { includes_deleted: true, ..self.clone() }
+    }
+
+    /// The subjects that the caller may read.
     ///
     /// # Errors
     /// The registry is unavailable.
-    pub async fn subjects(&self, deleted: bool) -> Result<SubjectList, Error> {
-        self.subject("", deleted).await
+    pub async fn subjects(&self) -> Result<SubjectList, Error> {
+        self.subject("").await
     }
 
     /// Like [`SchemaRegistry::subjects`], for one subject. The list is empty if it does not exist.
     ///
     /// # Errors
     /// The caller may not read the subject.
-    pub async fn subject(&self, name: &str, deleted: bool) -> Result<SubjectList, Error> {
-        let request = v1::ListSubjectsRequest { name: name.to_owned(), deleted };
+    pub async fn subject(&self, name: &str) -> Result<SubjectList, Error> {
+        let request = v1::ListSubjectsRequest { name: name.to_owned(), deleted: self.includes_deleted };
         let v1::ListSubjectsResponse { subjects, settings, hidden, highest_id, following, revision } =
             self.client.call(methods::LIST_SUBJECTS, request).await?;
         let subjects = subjects.into_iter().map(SchemaSubject::from_wire).collect();
@@ -59,7 +74,7 @@ impl SchemaRegistry {
     /// # Errors
     /// [`ErrorKind::NotFound`](crate::ErrorKind::NotFound) if it does not exist. A broker that cannot be sure returns a retriable error.
     pub async fn by_id(&self, id: i32) -> Result<ResolvedSchema, Error> {
-        self.get(Lookup::Id(id), None, false).await
+        self.get(Lookup::Id(id), None).await
     }
 
     /// The schema with this GUID.
@@ -67,29 +82,19 @@ impl SchemaRegistry {
     /// # Errors
     /// See [`SchemaRegistry::by_id`].
     pub async fn by_guid(&self, guid: [u8; 16]) -> Result<ResolvedSchema, Error> {
-        self.get(Lookup::Guid(guid.to_vec().into()), None, false).await
+        self.get(Lookup::Guid(guid.to_vec().into()), None).await
     }
 
-    /// A version of a subject, or its latest one. `deleted` also finds a soft-deleted version.
+    /// A version of a subject, or its latest one.
     ///
     /// # Errors
     /// See [`SchemaRegistry::by_id`].
-    pub async fn by_subject(
-        &self,
-        subject: &str,
-        version: Option<i32>,
-        deleted: bool,
-    ) -> Result<ResolvedSchema, Error> {
-        self.get(Lookup::Subject(subject.to_owned()), version, deleted).await
+    pub async fn by_subject(&self, subject: &str, version: Option<i32>) -> Result<ResolvedSchema, Error> {
+        self.get(Lookup::Subject(subject.to_owned()), version).await
     }
 
-    async fn get(
-        &self,
-        lookup: Lookup,
-        version: Option<i32>,
-        deleted: bool,
-    ) -> Result<ResolvedSchema, Error> {
-        let request = v1::GetSchemaRequest { schema: Some(lookup), version, deleted };
+    async fn get(&self, lookup: Lookup, version: Option<i32>) -> Result<ResolvedSchema, Error> {
+        let request = v1::GetSchemaRequest { schema: Some(lookup), version, deleted: self.includes_deleted };
         let response = self.client.call(methods::GET_SCHEMA, request).await?;
         Ok(ResolvedSchema {
             schema: RegisteredSchema::from_wire(response.schema.unwrap_or_default()),
@@ -140,7 +145,7 @@ impl SchemaRegistry {
         Ok(SchemaCheck { compatibility: response.compatibility, incompatibilities })
     }
 
-    /// Soft-deletes one version of a subject, or all, and returns their numbers. `permanent` removes soft-deleted versions.
+    /// Deletes one version of a subject, or all, and returns their numbers.
     ///
     /// # Errors
     /// A version does not exist, another schema refers to it, or it must be soft-deleted first.
@@ -148,8 +153,9 @@ impl SchemaRegistry {
         &self,
         subject: &str,
         version: Option<i32>,
-        permanent: bool,
+        deletion: Deletion,
     ) -> Result<Vec<i32>, Error> {
+        let permanent = deletion == Deletion::Permanent;
         let request = v1::DeleteSchemasRequest { subject: subject.to_owned(), version, permanent };
         Ok(self.client.call(methods::DELETE_SCHEMAS, request).await?.versions)
     }

@@ -72,7 +72,7 @@ impl Admin {
     /// Asks the broker at `address`, or else any broker, how it is secured.
     ///
     /// # Errors
-    /// `Unsupported` from a broker whose release has no security; `Denied`, or the call failed.
+    /// `Denied`, or the call failed.
     pub async fn describe_security(&self, address: Option<&str>) -> Result<BrokerSecurity, Error> {
         let answer =
             self.call_broker(address, methods::DESCRIBE_SECURITY, wire::DescribeSecurityRequest {}).await?;

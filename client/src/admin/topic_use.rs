@@ -52,7 +52,7 @@ impl Admin {
     /// may not describe it.
     ///
     /// # Errors
-    /// `Unsupported` if the broker's release has no statistics; or the call failed.
+    /// The call failed.
     pub async fn topic_size(&self, topic: &str) -> Result<TopicSize, Error> {
         let request = wire::GetStatisticsRequest { topic: topic.to_owned(), ..Default::default() };
         let response = self.client().call(methods::GET_STATISTICS, request).await?;
@@ -84,7 +84,7 @@ impl Admin {
         let listed = self.client().call(methods::LIST_GROUPS, request).await?;
         found.errors.extend(listed.errors.into_iter().map(Error::refused));
 
-        // Older brokers list every group, so the filter is applied here too.
+        // A group may read other topics too.
         let wanted: BTreeSet<&str> = topics.iter().copied().collect();
         for chunk in listed.groups.chunks(CONCURRENT_DESCRIPTIONS) {
             for described in join_all(chunk.iter().map(|group| self.describe_group(&group.group_id))).await {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caudal_proto::{methods, v1 as wire};
 
-use super::{Admin, TopicPartitions};
+use super::{Admin, RunMode, TopicPartitions};
 use crate::error::Error;
 
 /// A transactional id and its latest transaction.
@@ -82,7 +82,7 @@ impl Admin {
         self.client().call(methods::DESCRIBE_TRANSACTION, request).await.map(description)
     }
 
-    /// Aborts the open transaction of an id, as its timeout would, and returns it as it was. With `validate_only`, only returns
+    /// Aborts the open transaction of an id, as its timeout would, and returns it as it was. With [`RunMode::ValidateOnly`], only returns
     /// what would be aborted.
     ///
     /// # Errors
@@ -90,8 +90,9 @@ impl Admin {
     pub async fn abort_transaction(
         &self,
         id: &str,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<TransactionDescription, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         let request = wire::AbortTransactionRequest { transactional_id: id.to_owned(), validate_only };
         self.client().call(methods::ABORT_TRANSACTION, request).await.map(description)
     }

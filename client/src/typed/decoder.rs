@@ -149,7 +149,7 @@ impl RecordDecoder {
         }
         let mut found = None;
         if let (subject, Layout::Bare) = layout_of(&self.client, topic).await? {
-            let subject = self.client.schemas().subject(&subject, true).await?.subjects.pop();
+            let subject = self.client.schemas().including_deleted().subject(&subject).await?.subjects.pop();
             let (mut versions, mut schemas) = (subject.unwrap_or_default().versions, Vec::new());
             versions.sort_by_key(|it| (it.deleted, -it.version));
             for version in versions.iter().take(BARE_VERSIONS_MAX) {

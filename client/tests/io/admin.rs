@@ -6,7 +6,7 @@ use std::time::Duration;
 use caudal_client::administration::topics::{
     ConfigSource, CreateOptions, NewTopic, OffsetSpec, TopicAlteration, TrimBefore,
 };
-use caudal_client::{Client, ClientConfig, ErrorKind, Reason};
+use caudal_client::{Client, ErrorKind, Reason};
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
@@ -27,7 +27,7 @@ async fn topics_live_and_die() {
     assert_eq!(tried("t").await.unwrap().id, Some(id));
     let would_be = tried("dry").await.unwrap();
     assert_eq!((would_be.partitions, would_be.existed, would_be.id), (3, false, None));
-    let options = CreateOptions { if_not_exists: true, ..CreateOptions::default() };
+    let options = CreateOptions::default().if_not_exists(true);
     let each = admin.create_topics(vec![topic(), NewTopic::new("u")], options).await.unwrap();
     assert!(each[0].1.as_ref().unwrap().existed);
     assert!(!each[1].1.as_ref().unwrap().existed);
@@ -131,8 +131,7 @@ async fn any_broker_of_the_list_is_enough() {
     let (_reserved, dead) = crate::fake::closed_port();
     let alive = cluster.lock().addresses[1].clone();
     let client = Client::connect(&format!("{dead}, {alive}")).await.unwrap();
-    let description = client.admin().describe_cluster().await.unwrap();
-    assert_eq!((description.cluster_id.as_str(), description.brokers.len()), ("fake", 2));
+    assert_eq!(client.admin().broker_addresses().await.unwrap().len(), 2);
 
     let connect = Client::connect(&dead).await;
     let error = connect.err().unwrap();
@@ -168,11 +167,9 @@ async fn addresses_and_limits_are_checked() {
 async fn a_broker_that_says_nothing_is_given_up_in_time() {
     // It accepts connections and never answers.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let config = ClientConfig {
-        request_timeout: Duration::from_millis(300),
-        ..ClientConfig::new(&silent.local_addr().unwrap().to_string())
-    };
-    let error = soon("a time limit", Client::with_config(config)).await.err().unwrap();
+    let builder = Client::builder(&silent.local_addr().unwrap().to_string())
+        .request_timeout(Duration::from_millis(300));
+    let error = soon("a time limit", builder.connect()).await.err().unwrap();
     assert_eq!(error.kind(), ErrorKind::TimedOut, "{error}");
     assert!(error.is_retriable());
 }
@@ -182,9 +179,9 @@ async fn a_silent_broker_leaves_time_for_the_others() {
     let cluster = Cluster::start(1).await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let brokers = format!("{},{}", silent.local_addr().unwrap(), cluster.lock().addresses[0]);
-    let config = ClientConfig { request_timeout: Duration::from_secs(8), ..ClientConfig::new(&brokers) };
-    let client = soon("the other broker", Client::with_config(config)).await.unwrap();
-    assert_eq!(client.admin().describe_cluster().await.unwrap().node_id, 0);
+    let builder = Client::builder(&brokers).request_timeout(Duration::from_secs(8));
+    let client = soon("the other broker", builder.connect()).await.unwrap();
+    assert_eq!(client.admin().broker_addresses().await.unwrap().len(), 1);
 }
 
 #[tokio::test]

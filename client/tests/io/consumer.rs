@@ -54,7 +54,10 @@ async fn every_record_comes_once_in_order_over_many_broken_streams() {
     cluster.append("t", 0, &batch(&["120"], Codec::None));
     assert_eq!(take(&mut consumer, 1).await, [120]);
     assert_eq!(consumer.position("t", 0), Some(121));
-    assert_eq!(consumer.tail("t", 0), Some(Tail { log_start: 0, high_watermark: 121 }));
+    assert_eq!(
+        consumer.tail("t", 0).map(|Tail { log_start, high_watermark, .. }| (log_start, high_watermark)),
+        Some((0, 121))
+    );
     assert_eq!(consumer.lag("t", 0), Some(0));
     assert!(consumer.try_next().unwrap().is_none());
 }

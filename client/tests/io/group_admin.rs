@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use crate::fake::{Cluster, status};
 
 fn orders(partitions: &[i32]) -> TopicPartitions {
-    TopicPartitions { topic: "orders".to_owned(), partitions: partitions.to_vec() }
+    TopicPartitions::new("orders", partitions.to_vec())
 }
 
 #[tokio::test]
@@ -66,8 +66,10 @@ async fn a_seek_says_where_to_and_is_made_once() {
         (SeekTo::Group("other".into()), "Group(\"other\")"),
     ] {
         let moved = admin.seek_group("billing", to, vec![orders(&[0])], true).await.unwrap();
-        let expected = SoughtPartition { topic: "orders".into(), partition: 0, before: Some(40), after: 10 };
-        assert_eq!(moved, [expected]);
+        let [SoughtPartition { topic, partition, before, after, .. }] = &moved[..] else {
+            panic!("{moved:?}")
+        };
+        assert_eq!((&**topic, *partition, *before, *after), ("orders", 0, Some(40), 10));
         let request = cluster.lock().group_requests.pop().unwrap();
         for part in [asked, "validate_only: true", "\"orders\", partitions: [0]"] {
             assert!(request.contains(part), "{part}: {request}");
@@ -94,14 +96,10 @@ async fn groups_and_offsets_are_deleted_each_by_itself() {
     assert_eq!((deleted[1].0.as_str(), deleted[1].1.as_ref().unwrap().offsets), ("billing", 2));
 
     let gone = admin.delete_offsets("billing", vec![orders(&[])], false).await.unwrap();
-    let expected = CommittedOffset {
-        topic: "orders".into(),
-        partition: 0,
-        offset: 40,
-        committed_ms: 5,
-        metadata: "shelf 3".into(),
+    let [CommittedOffset { topic, partition, offset, committed_ms, metadata, .. }] = &gone[..] else {
+        panic!("{gone:?}")
     };
-    assert_eq!(gone, [expected]);
+    assert_eq!((&**topic, *partition, *offset, *committed_ms, &**metadata), ("orders", 0, 40, 5, "shelf 3"));
     let error = admin.delete_offsets("nobody", vec![orders(&[])], true).await.unwrap_err();
     assert_eq!(error.reason(), Some(Reason::UnknownGroup));
 }

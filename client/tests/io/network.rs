@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_client::administration::topics::OffsetSpec;
-use caudal_client::{Client, ClientConfig, Codec, NewRecord, Start};
+use caudal_client::{Client, Codec, NewRecord, Start};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -65,9 +65,8 @@ async fn while_a_leader_is_silent_others_are_asked_who_leads() {
     // It accepts connections but never answers.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     cluster.lock().addresses.push(silent.local_addr().unwrap().to_string());
-    let config = ClientConfig { connect_timeout: Duration::from_secs(600), ..ClientConfig::new("") };
-    let brokers = cluster.lock().addresses[..2].to_vec();
-    let client = Client::with_config(ClientConfig { brokers, ..config }).await.unwrap();
+    let brokers = cluster.lock().addresses[..2].join(",");
+    let client = Client::builder(&brokers).connect_timeout(Duration::from_secs(600)).connect().await.unwrap();
     let succeeds = async |topic: &str| {
         let calls = cluster.lock().metadata_calls;
         cluster.until("it is asked for, and asked about", |state| state.metadata_calls > calls + 1).await;

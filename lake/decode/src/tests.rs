@@ -27,17 +27,16 @@ fn seeded(cases: u32) -> Config {
     Config { cases, rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..Config::default() }
 }
 
+fn with_key(key: impl AsRef<[u8]>, mut record: Record) -> Record {
+    record.key = Some(Bytes::copy_from_slice(key.as_ref()));
+    record
+}
+
 fn record(value: impl AsRef<[u8]>) -> Record {
-    Record {
-        topic: "sales".into(),
-        partition: 0,
-        offset: 0,
-        leader_epoch: 0,
-        timestamp_ms: 0,
-        key: None,
-        value: Some(Bytes::copy_from_slice(value.as_ref())),
-        headers: Vec::new(),
-    }
+    let mut record = Record::default();
+    record.topic = "sales".into();
+    record.value = Some(Bytes::copy_from_slice(value.as_ref()));
+    record
 }
 
 struct Table {

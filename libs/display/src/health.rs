@@ -110,7 +110,7 @@ pub fn of_cluster(
         let text = "there is no controller: topics cannot be created or changed until a majority of the voters is up";
         problems.push(problem("no-leader", "the control partition".to_owned(), text));
     }
-    problems.extend(of_brokers(nodes, |node| outage(node, partitions, &down)));
+    problems.extend(of_brokers(nodes, |node| outage(node, partitions)));
     problems.extend(partitions.iter().flat_map(|state| of_partition(state, &down)));
     problems
 }
@@ -147,19 +147,14 @@ pub fn subjects(problems: &[&Problem]) -> String {
 /// The brokers that are down, by node id.
 type Down<'a> = BTreeMap<i32, &'a v1::NodeDescription>;
 
-/// Brokers before release 0.5.0 still name a leader that is down.
-fn has_leader(state: &v1::PartitionState, down: &Down<'_>) -> bool {
-    state.leader_node.is_some_and(|node| !down.contains_key(&node))
-}
-
 /// Describes a broker that is down, and whether data is unavailable because of it.
-fn outage(node: &v1::NodeDescription, partitions: &[v1::PartitionState], down: &Down<'_>) -> String {
+fn outage(node: &v1::NodeDescription, partitions: &[v1::PartitionState]) -> String {
     let what = match node.replaced_by {
         Some(successor) => format!("it was replaced by node {successor}"),
         None => format!("{} is not responding", node.peer_address),
     };
     let own = partitions.iter().filter(|state| state.replicas.iter().any(|it| it.node_id == node.node_id));
-    let (available, unavailable): (Vec<_>, Vec<_>) = own.partition(|state| has_leader(state, down));
+    let (available, unavailable): (Vec<_>, Vec<_>) = own.partition(|state| state.leader_node.is_some());
     let available = counted(available.len() as u64, "partition");
     format!("{what}: {available} under-replicated, {} unavailable", unavailable.len())
 }
@@ -239,7 +234,7 @@ fn of_partition(state: &v1::PartitionState, down: &Down<'_>) -> Vec<Problem> {
     if !state.closed.is_empty() {
         problems.push(problem("closed", subject.clone(), state.closed.clone()));
     }
-    if !has_leader(state, down) {
+    if state.leader_node.is_none() {
         problems.push(problem("no-leader", subject, unavailability(state, down)));
         return problems;
     }

@@ -14,18 +14,15 @@ pub(crate) const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
 /// Where a standby keeps that URL until the failover, so that its brokers push nothing.
 pub(crate) const PARKED_PUSH_ENDPOINT: &str = "caudal.migrate.push.endpoint";
 
-/// Added to a description if the owner cannot act, for restores by release 0.3.0. It is not part of the queue.
+/// Brokers of 0.8.0 add it to a description if the owner cannot act. It is not part of the queue.
 pub(crate) const OWNER_BLOCKED: &str = "caudal.owner.blocked";
 
 /// Where a standby keeps the name of the source queue's owner, who may not exist there yet.
 pub(crate) const PARKED_OWNER: &str = "caudal.migrate.owner";
 
-/// All queues that the user may describe, without their partitions. Releases before 0.3.0 have none.
+/// All queues that the user may describe, without their partitions.
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<QueueDescription>, Error> {
-    let mut list = match admin.list_queues(false).await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => return Ok(Vec::new()),
-        list => list?,
-    };
+    let mut list = admin.list_queues(false).await?;
     list.errors.pop().map_or(Ok(list.queues), Err)
 }
 
@@ -52,8 +49,6 @@ pub(crate) async fn with_owner<F: Future<Output = Result<Queue, Error>>>(
         Err(error) if error.reason() == Some(Reason::UnknownUser) || error.kind() == ErrorKind::Denied => {
             request(QueueOwner::NOBODY.to_owned()).await
         }
-        // The cluster runs release 0.3.0.
-        Err(error) if error.kind() == ErrorKind::Unsupported => request(String::new()).await,
         result => result,
     }
 }

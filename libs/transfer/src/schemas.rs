@@ -3,16 +3,7 @@
 use std::collections::BTreeMap;
 
 use caudal_client::administration::schemas::SchemaReference;
-use caudal_client::{Error, ErrorKind};
 use serde::{Deserialize, Serialize};
-
-/// A broker without a registry has no schemas.
-pub(crate) fn or_empty<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::Unsupported => Ok(T::default()),
-        result => result,
-    }
-}
 
 /// Whether a topic setting depends on the registry.
 pub(crate) fn is_setting(name: &str) -> bool {

@@ -1,6 +1,8 @@
 //! Schemas of all three formats with references, deletions and settings, and topics with each kind of validation.
 
-use caudal_client::administration::schemas::{RegisteredSchema, SchemaExport, SchemaSubject, SchemaVersion};
+use caudal_client::administration::schemas::{
+    Deletion, RegisteredSchema, SchemaExport, SchemaSubject, SchemaVersion,
+};
 use caudal_client::{NewRecord, Reason, SchemaDefinition};
 use serde_json::{Value, json};
 
@@ -124,8 +126,8 @@ pub(super) async fn write(site: &Site) -> Value {
     for text in [r#""int""#, r#""boolean""#, r#""double""#] {
         highest_id = register(site, "history", "AVRO", text, &[]).await;
     }
-    for (version, permanent) in [(1, false), (3, false), (3, true)] {
-        schemas.delete("history", Some(version), permanent).await.unwrap();
+    for (version, deletion) in [(1, Deletion::Soft), (3, Deletion::Soft), (3, Deletion::Permanent)] {
+        schemas.delete("history", Some(version), deletion).await.unwrap();
     }
     json!({"ids": ids, "highest_id": highest_id, "registry": registry(site).await})
 }

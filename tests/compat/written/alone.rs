@@ -119,10 +119,10 @@ async fn changed(client: &Client) {
     create(&admin, "grown", &[]).await;
     admin.add_partitions("grown", 2, false).await.unwrap();
     send(client, Codec::None, "grown", 2, std::iter::once("in a new partition".to_owned())).await;
-    let set = [("retention.bytes", "1000000000"), ("segment.ms", "3600000")];
-    let set = set.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let alteration =
-        TopicAlteration { name: "grown".to_owned(), set, unset: vec!["retention.ms".to_owned()] };
+    let alteration = TopicAlteration::new("grown")
+        .set("retention.bytes", "1000000000")
+        .set("segment.ms", "3600000")
+        .unset("retention.ms");
     admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1.unwrap();
     for round in ["first", "second"] {
         create(&admin, "again", &[]).await;

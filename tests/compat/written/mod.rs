@@ -31,8 +31,8 @@ pub(crate) async fn snapshot_control_partition(admin: Admin, topic: &'static str
         let admin = admin.clone();
         working.spawn(async move {
             for number in 0..COMMANDS_PER_WORKER {
-                let set = [("flush.ms".to_owned(), (worker * 1000 + number).to_string())].into();
-                let alteration = TopicAlteration { name: topic.to_owned(), set, unset: Vec::new() };
+                let alteration =
+                    TopicAlteration::new(topic).set("flush.ms", (worker * 1000 + number).to_string());
                 admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1.unwrap();
             }
         });
@@ -47,7 +47,7 @@ pub(crate) async fn snapshot_group_partition(admin: Admin, group: &str, topic: &
         let (admin, group) = (admin.clone(), group.to_owned());
         working.spawn(async move {
             for number in 0..COMMANDS_PER_WORKER as i64 {
-                let all = vec![TopicPartitions { topic: topic.to_owned(), partitions: Vec::new() }];
+                let all = vec![TopicPartitions::new(topic, Vec::new())];
                 admin.seek_group(&group, SeekTo::Offset(number % 10), all, false).await.unwrap();
             }
         });

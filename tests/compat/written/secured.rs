@@ -58,8 +58,7 @@ pub(crate) async fn write(directory: &Path) {
     admin.alter_rules(&[revoked], &rules).await.unwrap();
     admin.delete_user("deleted").await.unwrap();
     // By default the audit trail keeps 90 days.
-    let set = [("retention.ms".to_owned(), "-1".to_owned())].into();
-    let forever = TopicAlteration { name: "__audit".to_owned(), set, unset: Vec::new() };
+    let forever = TopicAlteration::new("__audit").set("retention.ms", "-1");
     admin.alter_topics(vec![forever], false).await.unwrap().remove(0).1.unwrap();
     secured.broker.kill().unwrap();
 }

@@ -39,7 +39,7 @@ pub(crate) async fn write(folder: &Path) {
     admin.move_partition("shared", 0, &replicas, false).await.unwrap();
     brokers.wait_until_well();
     // Whoever decides, and leads some of the partitions.
-    let decides = admin.cluster_state().await.unwrap().control_leader.unwrap().to_string();
+    let decides = admin.describe_cluster().await.unwrap().control_leader.unwrap().to_string();
     let decides = brokers.all.iter_mut().find(|one| one.ready("node") == Some(&decides)).unwrap();
     decides.kill().unwrap();
     fill(&client, &["shared", "moved"], Codec::Lz4).await;

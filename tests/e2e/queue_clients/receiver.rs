@@ -104,7 +104,7 @@ async fn a_seek_fails_the_outcomes_of_earlier_leases_and_skips_finished_spans() 
 
     let _held = expect(&receiver, 1, 1).await;
     expect(&receiver, 4, 1).await.accept().await.unwrap();
-    let partition = admin.describe_queue_with_finished("jobs").await.unwrap().partitions.remove(0);
+    let partition = admin.export_queue("jobs").await.unwrap().partitions.remove(0);
     assert_eq!((partition.start_offset, partition.finished), (1, vec![2..=4]));
 }
 

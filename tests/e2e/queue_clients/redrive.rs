@@ -149,9 +149,9 @@ async fn copied_redrive_headers_hide_no_record() {
         .map(|it| (str::from_utf8(&it.key).unwrap(), str::from_utf8(it.value.as_ref().unwrap()).unwrap()))
         .collect();
     let copy = NewRecord::to("tasks").value("v").timestamp_ms(record.timestamp_ms);
-    for changed in
-        [NewRecord { topic: "next", ..copy }, copy.value("w"), copy.timestamp_ms(record.timestamp_ms - 1)]
-    {
+    let mut moved = copy;
+    moved.topic = "next";
+    for changed in [moved, copy.value("w"), copy.timestamp_ms(record.timestamp_ms - 1)] {
         produce(&fixture, changed, &headers).await;
     }
     produce(&fixture, copy, &[&headers[..], &[("stage", "2")]].concat()).await;

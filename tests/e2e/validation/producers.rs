@@ -1,5 +1,6 @@
 //! Retries, order, and what producers report after a rejection.
 
+use caudal_client::administration::schemas::Deletion;
 use caudal_client::{NewRecord, Reason};
 use caudal_harness::wait;
 use caudal_tests::api::Stage;
@@ -13,7 +14,7 @@ async fn the_retry_of_a_stored_batch_succeeds_after_its_schema_is_deleted() {
     let value = framed(register(&stage.broker, "t-value", "AVRO", AVRO).await, b"\x02a");
     let send = async |sequence| stage.api.send_batch("t", 0, sequenced(sequence, &value)).await;
     send(0).await.unwrap();
-    sdk::connect(&stage).await.schemas().delete("t-value", None, false).await.unwrap();
+    sdk::connect(&stage).await.schemas().delete("t-value", None, Deletion::Soft).await.unwrap();
     assert_eq!(send(1).await.unwrap_err().reason, Reason::SchemaViolation);
     assert!(send(0).await.unwrap().duplicate);
     assert_eq!(stage.api.read_all("t", 0).await.len(), 1);

@@ -1,5 +1,6 @@
 //! Which records a topic accepts, and how it reports the others.
 
+use caudal_client::administration::schemas::Deletion;
 use caudal_client::administration::schemas::SchemaExport;
 use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
@@ -97,7 +98,7 @@ async fn a_value_without_an_id_must_match_a_live_version_also_after_a_restart() 
     send(&stage, "json", br#"{"item":"a","n":1}"#).await.unwrap();
     assert_rejected(send(&stage, "json", br#"{"item":1}"#).await, "field `item`");
     send(&stage, "binary", b"\x02a").await.unwrap();
-    sdk::connect(&stage).await.schemas().delete("s", Some(1), false).await.unwrap();
+    sdk::connect(&stage).await.schemas().delete("s", Some(1), Deletion::Soft).await.unwrap();
     assert_rejected(send(&stage, "binary", b"\x02a").await, "field `n`");
 }
 
@@ -136,6 +137,6 @@ async fn health_names_a_stored_schema_that_does_not_compile_until_it_is_deleted(
     let text = wait::until("health names the schema", || wait::contains(warnings(), "schema-invalid"));
     assert!(text.contains("broken") && !text.contains("t-value") && !text.contains("Secret"), "{text}");
 
-    sdk::connect(&stage).await.schemas().delete("broken", None, false).await.unwrap();
+    sdk::connect(&stage).await.schemas().delete("broken", None, Deletion::Soft).await.unwrap();
     wait::until("the warning ends", || wait::that(warnings(), |text| !text.contains("schema-invalid")));
 }

@@ -72,7 +72,7 @@ async fn read(site: &Site) -> Restored {
         restored.records[topic] = site.values(name);
     }
     restored.committed = site.offsets("g")[0].2;
-    let queue = admin.describe_queue_with_finished("jobs").await.unwrap().partitions.remove(0);
+    let queue = admin.export_queue("jobs").await.unwrap().partitions.remove(0);
     restored.finished =
         BTreeSet::from_iter((0..queue.start_offset).chain(queue.finished.into_iter().flatten()));
     restored

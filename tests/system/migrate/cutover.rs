@@ -114,7 +114,7 @@ async fn a_failover_moves_only_the_groups_that_have_read_everything_past_its_gap
     sites.migrate("--once").success().unwrap();
     target.ok("group seek own --to end --execute");
     let admin = sdk::connect(target).await.admin();
-    let offset = NewOffset { metadata: "state".into(), ..NewOffset::new("t", 0, 3) };
+    let offset = NewOffset::new("t", 0, 3).metadata("state");
     assert!(admin.import_offsets("at-end", vec![offset]).await.unwrap().is_empty());
     // An interrupted failover has skipped offsets already.
     let import = admin.import_into("t", &setting(target, "t", "import.source").unwrap()).await.unwrap();

@@ -17,13 +17,7 @@ async fn offsets_wait_for_the_output_behind_an_open_transaction() {
     let mut consumer = consumer.subscribe(["in"]).build().await.unwrap();
     wait::done("a record", consumer.next()).await.unwrap();
     begin(&mut relay, "out", "result").await;
-    let offset = NewOffset {
-        topic: "in".into(),
-        partition: 0,
-        offset: 3,
-        leader_epoch: None,
-        metadata: String::new(),
-    };
+    let offset = NewOffset::new("in", 0, 3);
     relay.send_offsets(&consumer, vec![offset]).unwrap();
     relay.commit().await.unwrap();
     wait_until_committed(&sites.source, "relay", 3);

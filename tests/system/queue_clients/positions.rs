@@ -57,7 +57,7 @@ async fn a_position_with_too_many_spans_is_reported_and_skips_nothing() {
     let fixture = with_blocked_key(&"ab".repeat(10_010)).await;
     let admin = fixture.client.admin();
     assert_eq!(wait_for(&fixture.client, |queue| !is_inexact(queue)).await.lag, Some(10_010));
-    let description = admin.describe_queue_with_finished("jobs").await.unwrap();
+    let description = admin.export_queue("jobs").await.unwrap();
     assert!(is_inexact(&description));
     let expected = (1..20_000).step_by(2).map(|offset| offset..=offset);
     assert!(description.partitions[0].finished.iter().cloned().eq(expected));

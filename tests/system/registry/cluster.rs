@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use caudal_client::administration::topics::PartitionState;
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use caudal_harness::wait::Seen;
 use tokio::task::JoinSet;
 
 use super::*;
 
 async fn log_state(client: &Client) -> Result<PartitionState, Seen> {
-    Ok(client.admin().partition_placements(Some(TOPIC), true).await?.pop().ok_or("no partition")?.state)
+    Ok(client.admin().partition_states(PartitionScope::Topic(TOPIC)).await?.pop().ok_or("no partition")?)
 }
 
 /// The leader's position among the brokers.

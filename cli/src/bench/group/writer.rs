@@ -112,7 +112,9 @@ impl Writer<'_> {
             pool.fill(0, sequence, nanos(schedule.time_of(sequence)), value);
             // The first records go to one partition each, which opens every connection.
             let partition = i32::try_from(sequence).ok().filter(|partition| *partition < args.partitions);
-            records.push(NewRecord { partition, ..NewRecord::to(name).key(&*key).value(&*value) });
+            let mut record = NewRecord::to(name).key(&*key).value(&*value);
+            record.partition = partition;
+            records.push(record);
         }
         // `drain` reports failed deliveries.
         self.sent += self.producer.send_all(&records).await.map_err(Error::from)?.len() as u64;

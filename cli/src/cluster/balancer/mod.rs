@@ -4,12 +4,12 @@ mod preview;
 mod set;
 mod status;
 
+use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::BalancerChange;
 use clap::Subcommand;
 
 pub(super) use self::status::Progress;
 use super::change::say;
-use super::upgrade::confirm_activation;
 use crate::context::Context;
 use crate::failure::Failure;
 
@@ -35,9 +35,9 @@ enum Command {
     /// Start no more automatic moves, except to remove a broker; running moves finish
     #[command(after_help = EXAMPLES)]
     Pause {
-        /// Do not ask before activating a format level
-        #[arg(long)]
-        yes: bool,
+        /// Has no effect: this command does not ask for confirmation
+        #[arg(long = "yes")]
+        _yes: bool,
     },
     /// Continue after a pause
     #[command(after_help = EXAMPLES)]
@@ -48,18 +48,15 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     match args.command {
         Command::Status => status::run(context).await,
         Command::Set(args) => set::run(context, args).await,
-        Command::Pause { yes } => set_paused(context, true, yes).await,
-        Command::Resume => set_paused(context, false, false).await,
+        Command::Pause { .. } => set_paused(context, true).await,
+        Command::Resume => set_paused(context, false).await,
     }
 }
 
-async fn set_paused(context: &Context, paused: bool, yes: bool) -> Result<(), Failure> {
+async fn set_paused(context: &Context, paused: bool) -> Result<(), Failure> {
     let (admin, mut change) = (context.connect().await?.admin(), BalancerChange::default());
     change.paused = Some(paused);
-    if admin.configure_balancer(&change, true).await? {
-        confirm_activation(context, &admin, yes).await?;
-    }
-    admin.configure_balancer(&change, false).await?;
+    admin.configure_balancer(&change, RunMode::Apply).await?;
     let done = match paused {
         true => {
             "the balancer is paused: running moves and removals finish, but nothing is repaired or balanced"

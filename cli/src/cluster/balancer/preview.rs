@@ -3,6 +3,7 @@
 use caudal_broker_balancer::plan::{self, Goal, Partition};
 use caudal_client::Admin;
 use caudal_client::administration::cluster::{BalancerMode, BalancerStatus};
+use caudal_client::administration::topics::PartitionScope;
 use serde::Serialize;
 
 use super::status::millis;
@@ -45,12 +46,12 @@ impl Preview {
         status: &BalancerStatus,
         pins_all: bool,
     ) -> Result<Preview, Failure> {
-        let mut nodes = admin.cluster_state().await?.nodes;
+        let mut nodes = admin.describe_cluster().await?.nodes;
         let mut brokers = layout::brokers(&nodes, Some(status));
         let down: Vec<i32> = nodes.extract_if(.., |it| !it.up).map(|it| it.node_id).collect();
         brokers.iter_mut().for_each(|it| it.is_draining |= down.contains(&it.id));
-        let sized = layout::partitions(admin, &nodes, true).await?;
-        let mut partitions: Vec<Partition> = sized.iter().map(|it| it.for_planner(true)).collect();
+        let sized = layout::partitions(admin, &nodes, PartitionScope::All).await?;
+        let mut partitions: Vec<Partition> = sized.iter().map(|it| layout::for_planner(it, true)).collect();
         for it in &mut partitions {
             it.is_fixed |= it.replicas.len() == 1 || it.replicas.iter().any(|node| down.contains(node));
         }
@@ -67,8 +68,7 @@ impl Preview {
         for ((it, Partition { replicas: from, .. }), to) in sized.into_iter().zip(partitions).zip(targets) {
             if from != to {
                 let bytes = it.bytes * to.iter().filter(|node| !from.contains(node)).count() as u64;
-                let state = it.placement.state;
-                preview.moves.push(Move { topic: state.topic, partition: state.partition, from, to, bytes });
+                preview.moves.push(Move { topic: it.topic, partition: it.partition, from, to, bytes });
             }
         }
         Ok(preview)

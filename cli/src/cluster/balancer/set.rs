@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::{BalancerChange, BalancerMode, PinScope};
 use clap::ArgGroup;
 use serde::Serialize;
@@ -9,7 +10,6 @@ use serde::Serialize;
 use super::preview::Preview;
 use super::status::Settings;
 use crate::cluster::rebalance::parse_rate;
-use crate::cluster::upgrade::{ACTIVATION, wait_for_old_brokers};
 use crate::confirm::{confirm, offer};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -54,6 +54,7 @@ struct Document {
     dry_run: bool,
     #[serde(flatten)]
     settings: Settings,
+    /// Always `false`; scripts may read it.
     activates_format_level: bool,
     pins_existing: bool,
     #[serde(flatten)]
@@ -64,8 +65,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let (admin, mut change) = (context.connect().await?.admin(), BalancerChange::default());
     (change.mode, change.dead_after, change.bytes_per_second) = (args.mode, args.dead_after, args.rate);
     let mut pins_existing = args.pin_existing;
-    let activates = admin.configure_balancer(&change, true).await?
-        || (pins_existing && admin.pin_partitions(PinScope::All, true).await?);
+    admin.configure_balancer(&change, RunMode::ValidateOnly).await?;
     let mut status = admin.balancer_status().await?;
     let raises_mode = args.mode > Some(status.mode);
     status.mode = args.mode.unwrap_or(status.mode);
@@ -75,9 +75,6 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if raises_mode {
         preview = Preview::compute(&admin, &status, pins_existing).await?;
         preview.show(context, &status)?;
-    }
-    if activates {
-        context.note(ACTIVATION);
     }
     if args.dry_run {
         context.note("this is a dry run: nothing was changed");
@@ -89,17 +86,14 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             pins_existing = true;
             preview.moves.clear();
         }
-        if raises_mode || activates {
+        if raises_mode {
             confirm("change the balancer's settings", args.yes)?;
         }
-        if activates {
-            wait_for_old_brokers(context, &admin).await?;
-        }
         if pins_existing {
-            admin.pin_partitions(PinScope::All, false).await?;
+            admin.pin_partitions(PinScope::All).await?;
             context.note("pinned all existing partitions; see caudal cluster unpin");
         }
-        admin.configure_balancer(&change, false).await?;
+        admin.configure_balancer(&change, RunMode::Apply).await?;
     }
     let settings = Settings::of(&status);
     if !context.json {
@@ -108,7 +102,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     context.print_json(&Document {
         dry_run: args.dry_run,
         settings,
-        activates_format_level: activates,
+        activates_format_level: false,
         pins_existing,
         preview,
     })

@@ -17,7 +17,7 @@ use crate::values::{show_duration, show_size};
 struct Document {
     #[serde(flatten)]
     settings: Settings,
-    state: String,
+    state: &'static str,
     pinned_partitions: u64,
     queued_moves: u64,
     remaining_bytes: u64,
@@ -41,7 +41,7 @@ struct Move {
     partition: i32,
     from: Vec<i32>,
     to: Vec<i32>,
-    reason: String,
+    reason: &'static str,
     #[serde(flatten)]
     progress: Progress,
 }
@@ -126,7 +126,7 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
         document;
     let mut facts = settings.table();
     facts.row(["pinned".to_owned(), counted(pinned_partitions, "partition")]);
-    facts.row(["state".to_owned(), state]);
+    facts.row(["state".to_owned(), state.to_owned()]);
     facts.row(["moves".to_owned(), format!("{} running, {queued_moves} queued", moves.len())]);
     if remaining_bytes > 0 {
         let time =
@@ -137,7 +137,14 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     if !moves.is_empty() {
         let mut table = Table::new(&["topic", "partition", "from", "to", "reason", "progress"]).right(&[1]);
         for Move { topic, partition, from, to, reason, progress } in moves {
-            table.row([topic, partition.to_string(), numbers(&from), numbers(&to), reason, progress.text()]);
+            table.row([
+                topic,
+                partition.to_string(),
+                numbers(&from),
+                numbers(&to),
+                reason.to_owned(),
+                progress.text(),
+            ]);
         }
         print(b"\n")?;
         context.print_table(&table)?;
@@ -159,7 +166,7 @@ fn document(status: BalancerStatus) -> Document {
         partition: it.partition,
         from: it.from,
         to: it.to,
-        reason: it.reason,
+        reason: it.reason.name(),
     });
     let waits = status.waits.into_iter().map(|it| Wait {
         kind: it.kind,
@@ -176,7 +183,7 @@ fn document(status: BalancerStatus) -> Document {
     });
     Document {
         settings,
-        state: status.state,
+        state: status.state.name(),
         pinned_partitions: status.pinned_partitions,
         queued_moves: status.queued_moves,
         remaining_bytes: status.remaining_bytes,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use caudal_broker_balancer::limits::{PASS_MS, STABLE_MS};
 use caudal_client::Admin;
+use caudal_client::administration::cluster::{BalancerState, MoveReason};
 use tokio::time::sleep;
 
 use crate::context::Context;
@@ -50,8 +51,8 @@ async fn wait_for_moves(context: &Context, admin: &Admin) -> Result<(), Failure>
     let mut reported = BTreeSet::new();
     loop {
         let mut status = admin.balancer_status().await?;
-        status.moves.retain(|it| it.reason != "manual");
-        if status.moves.is_empty() && status.queued_moves == 0 && status.state != "checking" {
+        status.moves.retain(|it| it.reason != MoveReason::Manual);
+        if status.moves.is_empty() && status.queued_moves == 0 && status.state != BalancerState::Checking {
             return Ok(());
         }
         let detail = status

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use caudal_client::administration::topics::PartitionState;
+use caudal_client::administration::cluster::MoveOptions;
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use caudal_client::{Admin, Error, ErrorKind, Reason};
 
 use super::slots::Slots;
@@ -40,8 +41,8 @@ enum Progress {
 fn progress(planned: &Move, state: Option<&PartitionState>) -> Progress {
     match state {
         None => Progress::Deleted,
-        Some(state) if state.moving_to == planned.to => Progress::Moving,
-        Some(state) if !state.moving_to.is_empty() => Progress::Diverged,
+        Some(state) if !state.is_balancing() && state.moving_to == planned.to => Progress::Moving,
+        Some(state) if !state.is_balancing() && !state.moving_to.is_empty() => Progress::Diverged,
         Some(state) if nodes_of(state) == planned.to => Progress::Done,
         Some(state) if nodes_of(state) == planned.from => Progress::NotStarted,
         Some(_) => Progress::Diverged,
@@ -66,8 +67,6 @@ struct Execution<'a> {
     /// Whether something else has cancelled or replaced a move, which makes the plan obsolete.
     has_diverged: bool,
     is_paused: bool,
-    /// Whether a move without a rate would pin its partition. If not, a rate may needlessly activate format level 3.
-    has_pins: bool,
 }
 
 /// Runs the moves; each broker receives at most `rate` bytes per second. A signal cancels those in progress.
@@ -76,7 +75,6 @@ pub(super) async fn execute(
     admin: &Admin,
     moves: Vec<Move>,
     rate: u64,
-    has_pins: bool,
 ) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
     let mut execution = Execution {
@@ -89,7 +87,6 @@ pub(super) async fn execute(
         finished: 0,
         has_diverged: false,
         is_paused: false,
-        has_pins,
     };
     for planned in moves {
         match planned.in_progress {
@@ -150,8 +147,8 @@ impl Execution<'_> {
     /// Polls the cluster and acts on it. Returns the duration of the poll.
     async fn step(&mut self) -> Result<Duration, Error> {
         let began = clock::now();
-        let nodes = self.admin.cluster_state().await?.nodes;
-        let states = self.admin.partition_states(None, false).await?;
+        let nodes = self.admin.describe_cluster().await?.nodes;
+        let states = self.admin.partition_states(PartitionScope::UserTopics).await?;
         let poll = clock::now() - began;
         let states: States<'_> = states.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect();
         for running in std::mem::take(&mut self.running) {
@@ -182,14 +179,8 @@ impl Execution<'_> {
             let state = states.get(&(topic.as_str(), *partition)).copied();
             let is_new = progress(planned, state) == Progress::NotStarted;
             if is_new {
-                match planned.is_copy() || self.has_pins {
-                    true => {
-                        self.admin
-                            .move_partition_at_rate(topic, *partition, to, self.slots.rate_of(planned))
-                            .await?
-                    }
-                    false => self.admin.move_partition(topic, *partition, to, false).await?,
-                }
+                let options = MoveOptions::at_rate(self.slots.rate_of(planned));
+                self.admin.move_partition(topic, *partition, to, options).await?;
             }
             let Some(planned) = self.waiting.pop_front() else { break };
             let running = self.admit(planned);
@@ -248,9 +239,8 @@ impl Execution<'_> {
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::administration::topics::ReplicaState;
-
     use super::*;
+    use crate::cluster::layout::partition_on;
 
     #[test]
     fn a_partition_that_something_else_has_moved_is_recognized() {
@@ -263,17 +253,8 @@ mod tests {
             (&[1, 2, 3, 4], &[1, 2, 3], Progress::Diverged),
             (&[1, 2, 3, 4, 5], &[], Progress::Diverged),
         ] {
-            let replica = |&node_id| ReplicaState { node_id, replica_id: 1, voter: true, in_step: true };
-            let state = PartitionState {
-                topic: "t".into(),
-                partition: 0,
-                leader_node: None,
-                leader_epoch: 1,
-                replicas: nodes.iter().map(replica).collect(),
-                high_watermark: 0,
-                moving_to: moving_to.to_vec(),
-                closed: String::new(),
-            };
+            let mut state = partition_on(nodes);
+            state.moving_to = moving_to.to_vec();
             assert_eq!(progress(&planned, Some(&state)), expected);
         }
     }

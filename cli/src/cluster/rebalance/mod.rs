@@ -8,14 +8,13 @@ mod slots;
 use std::cmp::Reverse;
 
 use caudal_broker_balancer::plan::{self, Goal, Partition};
-use caudal_client::administration::cluster::PartitionPlacement;
+use caudal_client::administration::topics::{PartitionScope, PartitionState};
 use caudal_client::{Admin, Reason};
 use serde::Serialize;
 
 use self::report::Report;
-use super::layout::{self, SizedPartition, nodes_of};
+use super::layout::{self, nodes_of};
 use super::optional;
-use super::upgrade::BALANCER_LEVEL;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -95,14 +94,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if args.cancel {
         return run_cancel(context, &admin).await;
     }
-    let has_balancer =
-        admin.cluster_state().await?.format_level.is_some_and(|level| level.active >= BALANCER_LEVEL);
-    let work = rebalance(context, &admin, &args, has_balancer);
-    let has_moved = if has_balancer && !args.dry_run {
-        automatic::hold(context, &admin, work).await?
-    } else {
-        work.await?
-    };
+    let work = rebalance(context, &admin, &args);
+    let has_moved = if args.dry_run { work.await? } else { automatic::hold(context, &admin, work).await? };
     if has_moved {
         context.note("the rebalance is complete");
     }
@@ -110,26 +103,24 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 }
 
 /// Returns whether it has moved anything.
-async fn rebalance(
-    context: &Context,
-    admin: &Admin,
-    args: &Args,
-    has_balancer: bool,
-) -> Result<bool, Failure> {
-    let nodes = admin.cluster_state().await?.nodes;
+async fn rebalance(context: &Context, admin: &Admin, args: &Args) -> Result<bool, Failure> {
+    let nodes = admin.describe_cluster().await?.nodes;
     if let Some(node) = nodes.iter().find(|node| node.removing || node.replaced_by.is_some()) {
         let line = format!("node {} is being removed: rebalance when that has finished", node.node_id);
         return Err(Failure::refused(line));
     }
     // Before the partitions, so that those include the last moves that the controller has started.
-    let status = if has_balancer { optional(context, admin.balancer_status()).await } else { None };
-    let (brokers, usage) =
-        (layout::brokers(&nodes, status.as_ref()), layout::partitions(admin, &nodes, false).await?);
-    let partitions: Vec<Partition> = usage.iter().map(|it| it.for_planner(args.keep_pinned)).collect();
+    let status = optional(context, admin.balancer_status()).await;
+    let (brokers, usage) = (
+        layout::brokers(&nodes, status.as_ref()),
+        layout::partitions(admin, &nodes, PartitionScope::UserTopics).await?,
+    );
+    let partitions: Vec<Partition> =
+        usage.iter().map(|it| layout::for_planner(it, args.keep_pinned)).collect();
     let targets = plan::plan(&brokers, &partitions, Goal::Requested);
     let nodes = report::nodes(&brokers, &partitions, &targets);
     let changed = usage.iter().zip(&partitions).zip(&targets).filter(|((_, it), to)| it.replicas != **to);
-    let pinned = changed.filter(|((it, _), _)| it.placement.pin.is_some()).count() as u64;
+    let pinned = changed.filter(|((it, _), _)| it.pin.is_some()).count() as u64;
     let mut moves: Vec<Move> =
         usage.into_iter().zip(targets).filter_map(|(it, to)| planned(it, to)).collect();
     moves.sort_by_key(|planned| Reverse(planned.copied_bytes()));
@@ -155,20 +146,26 @@ async fn rebalance(
         return Ok(false);
     }
     confirm(&summary, args.yes)?;
-    execute::execute(context, admin, moves, args.rate, has_balancer).await.map(|()| true)
+    execute::execute(context, admin, moves, args.rate).await.map(|()| true)
 }
 
 /// The move of a partition to its target, if it needs one. A move with a rate limit is taken over from an earlier run; any
 /// other move in progress belongs to an operator, or to the controller.
-fn planned(usage: SizedPartition, to: Vec<i32>) -> Option<Move> {
-    let SizedPartition { placement: PartitionPlacement { state, move_bytes_per_second, .. }, bytes } = usage;
-    let (mut from, in_progress) = (nodes_of(&state), move_bytes_per_second.is_some());
+fn planned(state: PartitionState, to: Vec<i32>) -> Option<Move> {
+    let (mut from, in_progress) = (nodes_of(&state), state.move_bytes_per_second.is_some());
     if in_progress {
         // New replicas are listed last.
         from.truncate(to.len());
     }
     let is_needed = in_progress || (state.moving_to.is_empty() && from != to);
-    is_needed.then_some(Move { topic: state.topic, partition: state.partition, from, to, bytes, in_progress })
+    is_needed.then_some(Move {
+        topic: state.topic,
+        partition: state.partition,
+        from,
+        to,
+        bytes: state.bytes,
+        in_progress,
+    })
 }
 
 #[derive(Serialize)]
@@ -177,10 +174,9 @@ struct Cancelled {
 }
 
 async fn run_cancel(context: &Context, admin: &Admin) -> Result<(), Failure> {
-    let usage = admin.partition_usage(None).await?;
+    let usage = admin.partition_states(PartitionScope::UserTopics).await?;
     let limited = usage.iter().filter(|partition| partition.move_bytes_per_second.is_some());
-    let cancelled =
-        cancel(context, admin, limited.map(|it| (it.state.topic.as_str(), it.state.partition))).await?;
+    let cancelled = cancel(context, admin, limited.map(|it| (it.topic.as_str(), it.partition))).await?;
     if context.json { context.print_json(&Cancelled { cancelled }) } else { Ok(()) }
 }
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use caudal_broker::server::Ready;
-use caudal_client::administration::topics::{CreateOptions, NewTopic};
+use caudal_client::administration::topics::{CreateOptions, NewTopic, PartitionScope};
 use caudal_client::{Admin, Client};
 use tokio::time::{sleep, timeout};
 
@@ -180,7 +180,7 @@ pub(super) async fn create(ready: &[Ready], args: &Args, topics: &Topics) -> Res
     let elected = async {
         for admin in &admins {
             loop {
-                let states = admin.partition_states(None, true).await?;
+                let states = admin.partition_states(PartitionScope::All).await?;
                 let known: BTreeSet<&String> = states.iter().map(|state| &state.topic).collect();
                 let knows_all = topics.by_name.keys().all(|name| known.contains(name));
                 if knows_all && states.iter().all(|state| state.leader_node.is_some()) {

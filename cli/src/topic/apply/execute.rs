@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::administration::topics::{CreateOptions, Each};
+use caudal_client::administration::topics::{CreateOptions, Each, GrowthOptions};
 use caudal_client::{Admin, Error};
 use futures_util::{StreamExt, stream};
 
@@ -49,7 +49,10 @@ async fn add_partitions(admin: &Admin, plans: &[&TopicPlan<'_>]) -> Result<Each<
         let name = &plan.declared.name;
         // With the expected number, two concurrent runs cannot both add the partitions.
         requests.push(async move {
-            (name.clone(), admin.add_partitions_from(name, from, plan.partitions - from).await)
+            (
+                name.clone(),
+                admin.add_partitions(name, plan.partitions - from, GrowthOptions::expecting(from)).await,
+            )
         });
     }
 

@@ -46,7 +46,9 @@ impl TopicPlan<'_> {
                 unset.push(entry.key.clone());
             }
         }
-        TopicAlteration { name: self.declared.name.clone(), set, unset }
+        let mut alteration = TopicAlteration::new(&self.declared.name);
+        (alteration.set, alteration.unset) = (set, unset);
+        alteration
     }
 }
 
@@ -158,8 +160,7 @@ async fn validate_creations(
     }
 
     let topics = new.iter().map(|plan| plan.declared.new_topic()).collect();
-    let results =
-        admin.create_topics(topics, CreateOptions { validate_only: true, if_not_exists: false }).await?;
+    let results = admin.create_topics(topics, CreateOptions::default().validate_only(true)).await?;
     for (plan, (_, result)) in new.into_iter().zip(results) {
         match result {
             Ok(created) => {

@@ -1,6 +1,6 @@
 //! The forms and the errors of a file of topics.
 
-use caudal_client::administration::topics::{ConfigEntry, ConfigSource, TopicId};
+use caudal_client::administration::topics::{ConfigEntry, ConfigSource};
 use proptest::prelude::*;
 
 use super::*;
@@ -62,19 +62,15 @@ proptest! {
         let mut configs = Vec::new();
         for key in TOPIC_KEYS {
             let value = if key.name.ends_with(".ms") || key.name.ends_with(".bytes") { &number } else { &text };
-            configs.push(ConfigEntry { key: key.name.to_owned(), value: value.clone(), source: ConfigSource::Topic });
+            let mut entry = ConfigEntry::default();
+            (entry.key, entry.value, entry.source) = (key.name.to_owned(), value.clone(), ConfigSource::Topic);
+            configs.push(entry);
             if !is_managed_setting(key.name) {
                 expected.insert(key.name.to_owned(), value.clone());
             }
         }
-        let topic = TopicDescription {
-            name: "a.b".to_owned(),
-            id: TopicId::nil(),
-            replicas: 3,
-            internal: false,
-            configs,
-            partitions: Vec::new(),
-        };
+        let mut topic = TopicDescription::default();
+        (topic.name, topic.replicas, topic.configs) = ("a.b".to_owned(), 3, configs);
         prop_assert_eq!(settings(&write::table(&topic).replace("partitions = 0\n", "")), expected);
     }
 

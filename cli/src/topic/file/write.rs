@@ -23,7 +23,7 @@ pub(in crate::topic) fn table(topic: &TopicDescription) -> String {
             ConfigSource::Topic => lines.push(line),
             // Declaring it would carry the defaults of a development cluster, such as its durability, into production.
             ConfigSource::Broker => lines.push(format!("# {line}  # from the brokers' configuration")),
-            ConfigSource::Default => {}
+            _ => {}
         }
     }
     lines.join("\n") + "\n"

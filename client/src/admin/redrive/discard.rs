@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use caudal_proto::redrive::{self, Letters, PROGRESS_ANNOTATION, Plan};
 
 use super::calls::Calls;
-use crate::admin::Admin;
+use crate::admin::{Admin, RunMode};
 use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
 
@@ -24,14 +24,19 @@ pub struct Discarded {
 
 impl Admin {
     /// Discards a queue's dead letters, up to the present end of its dead letter topic: they are no longer listed, counted or
-    /// redriven. Their records stay in that topic. With `validate_only`, only counts them.
+    /// redriven. Their records stay in that topic. With [`RunMode::ValidateOnly`], only counts them.
     ///
     /// The [unverified](super::RedriveBuilder::unverified) letters that a redrive has skipped are also discarded, but not counted.
     /// The progress is stored with [`Admin::alter_queue`], whose permissions are needed.
     ///
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading.
-    pub async fn discard_dead_letters(&self, name: &str, validate_only: bool) -> Result<Discarded, Error> {
+    pub async fn discard_dead_letters(
+        &self,
+        name: &str,
+        mode: impl Into<RunMode>,
+    ) -> Result<Discarded, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         self.discard(name, None, None, validate_only).await
     }
 
@@ -45,12 +50,13 @@ impl Admin {
         name: &str,
         partition: i32,
         offset: i64,
-        validate_only: bool,
+        mode: impl Into<RunMode>,
     ) -> Result<Discarded, Error> {
+        let validate_only = mode.into() == RunMode::ValidateOnly;
         self.discard(name, Some(Letters::One { partition, offset }), None, validate_only).await
     }
 
-    /// Discards the letters that a call with `validate_only` has counted, and none that have arrived since.
+    /// Discards the letters that a call with [`RunMode::ValidateOnly`] has counted, and none that have arrived since.
     ///
     /// # Errors
     /// Those of that call. `Invalid` if the dead letter topic has been replaced.

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::survey::Survey;
-use crate::admin::{NodeState, PartitionPlacement};
+use crate::admin::{NodeState, PartitionState};
 use crate::config::REPLICATION_WEIGHT_MIN;
 use crate::error::{Error, ErrorKind};
 
@@ -40,25 +40,22 @@ pub(super) enum Stage {
     Lacking,
 }
 
-pub(super) fn stage(placement: &PartitionPlacement, replicas: usize) -> Stage {
-    let state = &placement.state;
-    // Automatic balancing keeps a partition fully replicated.
-    let is_balancing = matches!(placement.move_reason.as_deref(), Some("disk" | "rack" | "balance"));
+pub(super) fn stage(state: &PartitionState, replicas: usize) -> Stage {
     match state.moving_to.len() {
         0 if state.replicas.len() >= replicas => Stage::Complete,
         0 => Stage::Lacking,
         target if target < replicas => Stage::Deferred,
-        _ if is_balancing => Stage::Complete,
+        _ if state.is_balancing() => Stage::Complete,
         _ => Stage::Moving,
     }
 }
 
-pub(super) fn is_selected(topics: Option<&BTreeSet<String>>, placement: &PartitionPlacement) -> bool {
-    topics.is_none_or(|topics| topics.contains(&placement.state.topic))
+pub(super) fn is_selected(topics: Option<&BTreeSet<String>>, placement: &PartitionState) -> bool {
+    topics.is_none_or(|topics| topics.contains(&placement.topic))
 }
 
-pub(super) fn nodes_of(placement: &PartitionPlacement) -> Vec<i32> {
-    placement.state.replicas.iter().map(|replica| replica.node_id).collect()
+pub(super) fn nodes_of(placement: &PartitionState) -> Vec<i32> {
+    placement.replicas.iter().map(|replica| replica.node_id).collect()
 }
 
 pub(super) fn takes_replicas(node: &NodeState) -> bool {
@@ -78,7 +75,7 @@ pub(super) fn plan(
     topics: Option<&BTreeSet<String>>,
     replicas: usize,
 ) -> Result<Plan, Error> {
-    let existing: BTreeSet<&String> = survey.placements.iter().map(|it| &it.state.topic).collect();
+    let existing: BTreeSet<&String> = survey.placements.iter().map(|it| &it.topic).collect();
     if let Some(name) = topics.into_iter().flatten().find(|name| !existing.contains(name)) {
         let message =
             format!("topic {name:?} does not exist, or is internal and gains replicas automatically");
@@ -87,20 +84,19 @@ pub(super) fn plan(
     let mut brokers = Brokers::new(survey);
     let mut plan = Plan { moves: Vec::new(), deferred: 0 };
     let mut lacking = Vec::new();
-    for placement in &survey.placements {
-        let state = &placement.state;
+    for state in &survey.placements {
         let sizes = survey.sizes.get(&(state.topic.clone(), state.partition));
         let bytes = sizes.and_then(|sizes| sizes.values().max().copied()).unwrap_or_default();
-        let stage = if is_selected(topics, placement) { stage(placement, replicas) } else { Stage::Complete };
+        let stage = if is_selected(topics, state) { stage(state, replicas) } else { Stage::Complete };
         // A partition that is moving counts where it will be.
-        let nodes = if state.moving_to.is_empty() { nodes_of(placement) } else { state.moving_to.clone() };
+        let nodes = if state.moving_to.is_empty() { nodes_of(state) } else { state.moving_to.clone() };
         for &node in &nodes {
             let copied = sizes.and_then(|sizes| sizes.get(&node).copied()).unwrap_or_default();
             let missing = if state.moving_to.is_empty() { 0 } else { bytes - copied };
             brokers.add_replica(node, &state.topic, bytes, missing);
         }
         if stage == Stage::Lacking {
-            lacking.push((placement, bytes));
+            lacking.push((state, bytes));
             continue;
         }
         brokers.add_leader(nodes[0], &state.topic);
@@ -187,12 +183,12 @@ impl<'a> Brokers<'a> {
     /// Plans the move of a partition that lacks replicas.
     fn place(
         &mut self,
-        placement: &'a PartitionPlacement,
+        placement: &'a PartitionState,
         bytes: u64,
         replicas: usize,
     ) -> Result<ReplicaMove, Error> {
-        let topic = placement.state.topic.as_str();
-        let partition = placement.state.partition;
+        let topic = placement.topic.as_str();
+        let partition = placement.partition;
         let from = nodes_of(placement);
         let reject = |why: String| {
             Error::new(

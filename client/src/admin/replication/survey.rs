@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::{Stage, is_selected, stage};
-use crate::admin::{Admin, NodeState, PartitionPlacement};
+use crate::admin::{Admin, NodeState, PartitionScope, PartitionState};
 use crate::config::{REPLICATION_RESERVE_BYTES, REPLICATION_RESERVE_PERCENT};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 /// The state of a cluster.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) nodes: Vec<NodeState>,
     /// The partitions of all topics except internal ones.
-    pub(super) placements: Vec<PartitionPlacement>,
+    pub(super) placements: Vec<PartitionState>,
     /// The size of each partition on each broker that is up. Empty if no partition needs to move.
     pub(super) sizes: BTreeMap<(String, i32), BTreeMap<i32, u64>>,
     /// The disk space that new replicas may use, on the brokers that have reported their disks.
@@ -25,13 +25,10 @@ pub(super) async fn collect(
     replicas: usize,
 ) -> Result<Survey, Error> {
     // This call also proves the permission to describe the cluster. Without it, the list of partitions would omit topics.
-    let disks = match admin.balancer_status().await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
-        status => status?.nodes,
-    };
+    let disks = admin.balancer_status().await?.nodes;
     let mut survey = Survey {
-        nodes: admin.cluster_state().await?.nodes,
-        placements: admin.partition_placements(None, false).await?,
+        nodes: admin.describe_cluster().await?.nodes,
+        placements: admin.partition_states(PartitionScope::UserTopics).await?,
         ..Survey::default()
     };
     for disk in disks {
@@ -48,11 +45,11 @@ pub(super) async fn collect(
     }
     // Each broker knows only the sizes of its own replicas.
     for node in survey.nodes.iter().filter(|node| node.up && node.replicas > 0) {
-        let usage = admin.partition_usage(Some(&node.address)).await;
+        let usage = admin.partition_states(PartitionScope::UserTopicsAt(&node.address)).await;
         let usage = usage
             .map_err(|error| error.about(format_args!("cannot get the sizes on node {}", node.node_id)))?;
         for replica in usage.into_iter().filter(|replica| replica.bytes > 0) {
-            let sizes = survey.sizes.entry((replica.state.topic, replica.state.partition)).or_default();
+            let sizes = survey.sizes.entry((replica.topic, replica.partition)).or_default();
             sizes.insert(node.node_id, replica.bytes);
         }
     }

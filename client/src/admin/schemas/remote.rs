@@ -22,7 +22,7 @@ impl SchemaRegistry {
     /// `skip_ids` before you recover that cluster's topics, because a recovered topic no longer names it.
     ///
     /// # Errors
-    /// `Busy` if the store is unavailable; `Unsupported` before release 0.5.0.
+    /// `Busy` if the store is unavailable.
     pub async fn remote_export(&self, store_id: &str) -> Result<RemoteSchemas, Error> {
         let request = v1::GetRemoteSchemasRequest { store_id: store_id.to_owned() };
         let v1::GetRemoteSchemasResponse { registry, lost, warnings } =

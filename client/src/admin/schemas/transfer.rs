@@ -16,7 +16,7 @@ impl SchemaRegistry {
     /// The registry is unavailable.
     pub async fn export(&self) -> Result<SchemaExport, Error> {
         let SubjectList { mut subjects, settings, hidden, highest_id, following, revision } =
-            self.subjects(true).await?;
+            self.including_deleted().subjects().await?;
         let mut missing: BTreeSet<i32> =
             subjects.iter().flat_map(|it| &it.versions).map(|it| it.id).collect();
         let (mut schemas, mut next) = (Vec::new(), missing.first().copied());

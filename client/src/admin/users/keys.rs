@@ -63,14 +63,10 @@ impl Admin {
     /// The keys of all users, sorted by user.
     ///
     /// # Errors
-    /// `Denied`, or the call failed. A broker of a release without keys returns none.
+    /// `Denied`, or the call failed.
     pub async fn list_user_keys(&self) -> Result<Vec<UserKey>, Error> {
-        match self.client().call(methods::LIST_USER_KEYS, wire::ListUserKeysRequest {}).await {
-            Err(error) if error.kind() == ErrorKind::Unsupported && error.reason().is_none() => {
-                Ok(Vec::new())
-            }
-            response => Ok(response?.keys.into_iter().map(user_key).collect()),
-        }
+        let response = self.client().call(methods::LIST_USER_KEYS, wire::ListUserKeysRequest {}).await?;
+        Ok(response.keys.into_iter().map(user_key).collect())
     }
 
     /// Revokes a key, and ends the streams that were opened with it.

@@ -120,7 +120,7 @@ impl TopicService for Broker {
             let id = self.cluster.lock().topics.get(&topic.name).map(|topic| topic.id);
             results.push(wire::CreateTopicResult {
                 name: topic.name,
-                // Release 3830496 returns an invented id for a dry run.
+                // A broker returns an invented id for a dry run.
                 topic_id: id.map_or_else(|| vec![7; 16].into(), |id| id.as_bytes().to_vec().into()),
                 partitions,
                 replicas: topic.replicas.unwrap_or(1),

@@ -117,11 +117,10 @@ impl TopicSubjects {
         })
     }
 
-    /// Including soft-deleted versions, whose records remain. A broker without a registry has none.
+    /// Including soft-deleted versions, whose records remain.
     async fn versions(&self, subject: &str) -> Vec<SchemaVersion> {
-        let schemas = self.client.schemas();
-        let absent = [ErrorKind::Unsupported, ErrorKind::NotFound];
-        let list = persist(&self.registry.outage, &absent, || schemas.subject(subject, true)).await;
+        let schemas = self.client.schemas().including_deleted();
+        let list = persist(&self.registry.outage, &[ErrorKind::NotFound], || schemas.subject(subject)).await;
         list.into_iter().flat_map(|list| list.subjects).flat_map(|subject| subject.versions).collect()
     }
 }

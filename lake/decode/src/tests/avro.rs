@@ -177,7 +177,7 @@ fn debezium_events_and_keys_can_be_avro() {
     let mock = Mock::start();
     let row = record_of("Row", &json!({"id": "int"}));
     let event = mock.avro(&record_of("Event", &json!({"after": ["null", row], "op": "string"})));
-    let keyed = |value| Record { key: Some(mock.avro(&row)(&[2]).into()), ..record(event(value)) };
+    let keyed = |value| with_key(mock.avro(&row)(&[2]), record(event(value)));
     let mut table = mock.table(Mode::Debezium);
     let loaded = table.load_records(&[keyed(b"\x02\x02\x02c"), keyed(b"\0\x02d")]);
     assert_eq!((table.columns().as_str(), loaded.payload()), ("id=int", json!([{"id": 1}])));

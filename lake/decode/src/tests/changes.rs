@@ -7,11 +7,9 @@ fn table(mode: Mode) -> Table {
 }
 
 fn keyed(key: &str, value: Option<Value>) -> Record {
-    Record {
-        key: Some(key.to_owned().into()),
-        value: value.map(|value| value.to_string().into()),
-        ..record("")
-    }
+    let mut record = with_key(key, record(""));
+    record.value = value.map(|value| value.to_string().into());
+    record
 }
 
 fn change(key: &'static str, row: Option<usize>) -> (Bytes, Option<usize>) {
@@ -36,7 +34,7 @@ pub(super) fn structure(fields: &Value) -> Value {
 fn upserts_and_deletions_keep_their_order_and_dead_letters_change_nothing() {
     let loaded = table(Mode::Upsert).load_records(&[
         keyed("a", Some(json!({"n": 1}))),
-        Record { key: Some("a".into()), ..record("{") },
+        with_key("a", record("{")),
         record("{}"),
         keyed("a", None),
         keyed("", Some(json!({"n": 2}))),
@@ -62,7 +60,7 @@ fn debezium_events_are_identified_by_the_primary_key_without_its_schema() {
         keyed("k", Some(json!({"id": 3}))),
         keyed("k", Some(json!({"op": "u", "after": null}))),
         keyed("k", Some(json!({"op": "m"}))),
-        Record { offset: 8, ..record(r#"{"op":"t"}"#) },
+        caudal_client::NewRecord::to("sales").value(r#"{"op":"t"}"#).to_record(0, 8),
         keyed("after the truncation", Some(json!({"op": "c", "after": {"id": 4}}))),
     ]);
     let id = r#"{"id":1}"#;

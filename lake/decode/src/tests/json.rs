@@ -106,16 +106,11 @@ fn the_source_columns_keep_binary_keys_and_wild_timestamps() {
         value: value.map(Into::into),
     };
     let headers = vec![header(b"h", Some(b"\xff")), header(b"h", None)];
-    let plain = Record {
-        partition: 3,
-        offset: 9,
-        timestamp_ms: -1,
-        key: Some(b"\xff"[..].into()),
-        headers,
-        ..record("{}")
-    };
-    let wild =
-        Record { timestamp_ms: i64::MAX, value: None, headers: vec![header(b"\xff", None)], ..record("") };
+    let mut plain = record("{}");
+    (plain.partition, plain.offset, plain.timestamp_ms) = (3, 9, -1);
+    (plain.key, plain.headers) = (Some(b"\xff"[..].into()), headers);
+    let mut wild = record("");
+    (wild.timestamp_ms, wild.value, wild.headers) = (i64::MAX, None, vec![header(b"\xff", None)]);
     let cells = Table::declaring(&[]).load_records(&[plain, wild]).cells;
     let expected = json!({
         "_src_partition": 3, "_src_offset": 9, "_src_time": "1969-12-31T23:59:59.999Z", "_src_key": "ff", "_rest": null,

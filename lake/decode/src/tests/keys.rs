@@ -6,7 +6,7 @@ use super::mock::Mock;
 use super::*;
 
 fn read(table: &mut Table, keys: &[Vec<u8>]) -> Vec<Change> {
-    let record = |key: &Vec<u8>| Record { key: Some(key.clone().into()), value: None, ..record("") };
+    let record = |key: &Vec<u8>| caudal_client::NewRecord::tombstone("sales", key).to_record(0, 0);
     table.load_records(&keys.iter().map(record).collect::<Vec<_>>()).parsed.changes
 }
 

@@ -71,7 +71,7 @@ fn two_spellings_in_one_record_are_two_fields_from_then_on() {
 fn a_writers_schema_in_another_case_keeps_its_types_and_its_placeholders() {
     let envelope = |name: &str, kind: &str, value: Value| {
         let value = json!({"schema": structure(&json!({name: kind})), "payload": {name: value}});
-        Record { key: Some("k".into()), ..record(value.to_string()) }
+        with_key("k", record(value.to_string()))
     };
     let mut table = Table::new(DecodeOptions { mode: Mode::Upsert, ..DecodeOptions::default() });
     table.load_records(&[envelope("Code", "int32", json!(1))]);

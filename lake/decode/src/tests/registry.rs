@@ -108,10 +108,9 @@ fn a_header_can_select_the_schema() {
     mock.state().documents.insert(path, json!({"schemaType": "PROTOBUF", "schema": schema}));
     let with_guid = |byte, value: &[u8]| {
         let id = [&[1][..], &[byte; 16], &[2, 2]].concat();
-        Record {
-            headers: vec![Header { key: "__value_schema_id".into(), value: Some(id.into()) }],
-            ..record(value)
-        }
+        let mut record = record(value);
+        record.headers = vec![Header { key: "__value_schema_id".into(), value: Some(id.into()) }];
+        record
     };
     let mut table = mock.table(Mode::Append);
     assert_eq!(table.load_records(&[with_guid(7, &[8, 5])]).payload(), json!([{"n": 5}]));

@@ -134,15 +134,13 @@ fn records(batch: &RecordBatch) -> impl Iterator<Item = Record> {
             key: bytes(pairs.as_struct().column(0), at).unwrap_or_default(),
             value: bytes(pairs.as_struct().column(1), at),
         };
-        Record {
-            topic: Default::default(),
-            partition: batch.column(0).as_primitive::<Int32Type>().value(row),
-            offset: batch.column(1).as_primitive::<Int64Type>().value(row),
-            leader_epoch: 0,
-            timestamp_ms: batch.column(2).as_primitive::<TimestampMicrosecondType>().value(row) / 1000,
-            key: bytes(batch.column(3), row),
-            value: bytes(batch.column(4), row),
-            headers: (0..pairs.len()).map(header).collect(),
-        }
+        let mut record = Record::default();
+        record.partition = batch.column(0).as_primitive::<Int32Type>().value(row);
+        record.offset = batch.column(1).as_primitive::<Int64Type>().value(row);
+        record.timestamp_ms = batch.column(2).as_primitive::<TimestampMicrosecondType>().value(row) / 1000;
+        record.key = bytes(batch.column(3), row);
+        record.value = bytes(batch.column(4), row);
+        record.headers = (0..pairs.len()).map(header).collect();
+        record
     })
 }

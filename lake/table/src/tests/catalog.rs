@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use caudal_client::{Header, Record};
+use caudal_client::Header;
 use caudal_lake_decode::Mode;
 use serde_json::{Value, json};
 
@@ -210,7 +210,8 @@ async fn every_column_is_found_under_the_id_that_the_catalog_has_assigned() {
     let world = World::new(Mode::Upsert).in_catalog();
     let mut member = world.member(&[0]).await;
     let headers = vec![Header { key: "h".into(), value: Some("v".into()) }];
-    let bad = Record { headers, timestamp_ms: 7, ..record(0, 0, "bad", Some("{")) };
+    let mut bad = record(0, 0, "bad", Some("{"));
+    (bad.headers, bad.timestamp_ms) = (headers, 7);
     member.load(std::slice::from_ref(&bad)).await.unwrap();
     member.put("k", r#"{"n": 1, "big": 0.1234567890123456789}"#).await;
     world.member(&[0]).await.put("k", r#"{"n": "", "BIG": "__debezium_unavailable_value"}"#).await;

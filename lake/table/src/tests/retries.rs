@@ -1,6 +1,6 @@
 //! Records move from the error table to the table exactly once.
 
-use caudal_client::{Header, Record};
+use caudal_client::Header;
 use caudal_lake_decode::{DecodeOptions, Decoder, Mode};
 
 use super::faulty::{Fault, any_write, next_version, nth};
@@ -90,11 +90,10 @@ async fn a_concurrent_upsert_replaces_a_retried_row() {
 async fn the_error_table_returns_its_records_unchanged_and_in_order() {
     let headers =
         vec![Header { key: "h".into(), value: Some("v".into()) }, Header { key: "".into(), value: None }];
-    let letter = |partition, offset| Record {
-        topic: "".into(),
-        timestamp_ms: -5,
-        headers: headers.clone(),
-        ..record(partition, offset, "a", Some("{"))
+    let letter = |partition, offset| {
+        let mut letter = record(partition, offset, "a", Some("{"));
+        (letter.topic, letter.timestamp_ms, letter.headers) = ("".into(), -5, headers.clone());
+        letter
     };
     let mut member = World::new(Mode::Append).member(&[0, 1]).await;
     member.load(&[letter(0, 0), letter(1, 0)]).await.unwrap();

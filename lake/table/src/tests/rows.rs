@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use caudal_client::Record;
 use caudal_lake_decode::Mode;
 use iceberg::expr::Reference;
 use iceberg::spec::Datum;
@@ -17,7 +16,11 @@ const DAY_MS: i64 = 86_400_000;
 async fn each_day_has_its_own_file_unless_there_are_too_many() {
     let world = World::new(Mode::Append);
     let mut member = world.member(&[0]).await;
-    let at = |offset, timestamp_ms| Record { timestamp_ms, ..record(0, offset, "k", Some("{}")) };
+    let at = |offset, timestamp_ms| {
+        let mut record = record(0, offset, "k", Some("{}"));
+        record.timestamp_ms = timestamp_ms;
+        record
+    };
     member.load(&[at(0, -1), at(1, DAY_MS), at(2, 0), at(3, DAY_MS - 1)]).await.unwrap();
     assert_eq!(world.version("t").await.totals().data_files, 3);
 

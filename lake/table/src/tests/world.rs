@@ -60,17 +60,10 @@ pub(super) struct Member {
 
 pub(super) fn record(partition: i32, offset: i64, key: &str, value: Option<&str>) -> Record {
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
-    let (key, value) = (Some(bytes(key)), value.map(bytes));
-    Record {
-        topic: "t".into(),
-        partition,
-        offset,
-        leader_epoch: 0,
-        timestamp_ms: 0,
-        key,
-        value,
-        headers: Vec::new(),
-    }
+    let mut record = Record::default();
+    (record.topic, record.partition, record.offset) = ("t".into(), partition, offset);
+    (record.key, record.value) = (Some(bytes(key)), value.map(bytes));
+    record
 }
 
 impl World {

@@ -123,15 +123,16 @@ impl PlannedGroup {
         let admin = client.admin();
         for topic in &self.replaced {
             let partitions = self.offsets[topic].keys().copied().collect();
-            let topics = vec![TopicPartitions { topic: topic.clone(), partitions }];
+            let topics = vec![TopicPartitions::new(topic.clone(), partitions)];
             unless_deleted(admin.delete_offsets(&self.name, topics, false).await)?;
         }
         let mut all = Vec::new();
         for (topic, offsets) in &self.offsets {
-            all.extend(offsets.iter().map(|(&partition, it)| NewOffset {
-                metadata: it.metadata.clone(),
-                ..NewOffset::new(topic, partition, it.offset)
-            }));
+            all.extend(
+                offsets.iter().map(|(&partition, it)| {
+                    NewOffset::new(topic, partition, it.offset).metadata(&it.metadata)
+                }),
+            );
         }
         for offsets in all.chunks(ITEMS_PER_REQUEST) {
             let rejected = admin.import_offsets(&self.name, offsets.to_vec()).await?;

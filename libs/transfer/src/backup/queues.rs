@@ -195,9 +195,7 @@ pub(super) async fn export(
         warnings.extend(partly_selected(&listed, selected));
         let is_wanted = listed.topics.iter().any(|topic| selected.contains_key(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
-        if is_wanted
-            && let Some(description) = unless_deleted(admin.describe_queue_with_finished(&listed.name).await)?
-        {
+        if is_wanted && let Some(description) = unless_deleted(admin.export_queue(&listed.name).await)? {
             let inexact = description.findings.iter().filter(|it| it.kind == "inexact_position");
             warnings.extend(inexact.map(|it| format!("queue {:?}: {}", listed.name, it.message)));
             queues.insert(listed.name, entry(description));

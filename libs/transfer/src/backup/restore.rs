@@ -139,13 +139,13 @@ impl<'a> Restore<'a> {
     ) -> Result<Restore<'a>, Error> {
         let (admin, latest) = (client.admin(), &history.latest);
         let cluster = admin.describe_cluster().await?;
+        let brokers = admin.broker_addresses().await?.len();
         let (mut specs, mut warnings) = (Vec::new(), history.warnings(&options.topics, options.all_topics));
         let (recovered, mut topics) = Recovered::find(client, backup, history, &options.topics).await?;
         for (original, name) in
             options.topics.iter().filter(|(original, _)| !recovered.originals.contains(*original))
         {
-            let planned =
-                plan_topic(client, backup, history, options, original, cluster.brokers.len(), &mut warnings);
+            let planned = plan_topic(client, backup, history, options, original, brokers, &mut warnings);
             let Some((spec, state)) = planned.await? else { continue };
             specs.push(spec);
             topics.insert(name.clone(), state);
@@ -348,9 +348,11 @@ pub(super) fn resume(source: &str) -> String {
 /// Asks the cluster whether it accepts the topic's name, replication factor and settings.
 async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_client::Error> {
     let TargetSpec { name, partitions, replicas, config, .. } = spec.clone();
-    let topic = NewTopic { name, partitions: Some(partitions), replicas, configs: config };
-    let options =
-        caudal_client::administration::topics::CreateOptions { validate_only: true, if_not_exists: true };
+    let mut topic = NewTopic::new(name).partitions(partitions);
+    (topic.replicas, topic.configs) = (replicas, config);
+    let options = caudal_client::administration::topics::CreateOptions::default()
+        .validate_only(true)
+        .if_not_exists(true);
     let results = client.admin().create_topics(vec![topic], options).await?;
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }

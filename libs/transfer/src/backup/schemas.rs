@@ -15,7 +15,7 @@ use super::error::{Error, unreadable, unwritable};
 use super::manifest::{Manifest, seal, unseal};
 use super::{History, RestoreOptions};
 use crate::import::TargetSpec;
-use crate::schemas::{is_setting, or_empty};
+use crate::schemas::is_setting;
 
 /// Where the schemas of a run are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub(super) async fn save(
     previous: Option<&Manifest>,
     manifest: &mut Manifest,
 ) -> Result<Option<String>, Error> {
-    let export = or_empty(client.schemas().export().await).map_err(|cause| Error::Schemas { cause })?;
+    let export = client.schemas().export().await.map_err(|cause| Error::Schemas { cause })?;
     let hidden = (export.hidden > 0).then(|| {
         format!(
             "the run omits {} that this user may not read",

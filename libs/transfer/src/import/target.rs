@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use caudal_client::administration::storage::{IMPORT_SOURCE, TopicImport};
-use caudal_client::administration::topics::NewTopic;
+use caudal_client::administration::topics::{GrowthOptions, NewTopic};
 use caudal_client::{Client, ErrorKind};
 
 use super::{Error, Importer};
@@ -97,7 +97,10 @@ impl Target {
                 }
                 TargetState::Importing { partitions, .. } if partitions < spec.partitions => {
                     let missing = spec.partitions - partitions;
-                    let added = client.admin().add_partitions_from(&spec.name, partitions, missing).await;
+                    let added = client
+                        .admin()
+                        .add_partitions(&spec.name, missing, GrowthOptions::expecting(partitions))
+                        .await;
                     if added.is_err() && state(client, &spec.name).await? == before {
                         added?;
                     }
@@ -129,12 +132,8 @@ impl Target {
 
 async fn create(client: &Client, spec: &TargetSpec) -> Result<(), Error> {
     let configs = spec.config.clone();
-    let topic = NewTopic {
-        name: spec.name.clone(),
-        partitions: Some(spec.partitions),
-        replicas: spec.replicas,
-        configs,
-    };
+    let mut topic = NewTopic::new(&spec.name).partitions(spec.partitions);
+    (topic.replicas, topic.configs) = (spec.replicas, configs);
     match client.admin().create_topic(topic.config(IMPORT_SOURCE, &spec.source)).await {
         Ok(_) => {}
         // The broker that described the topic had not heard of it yet.

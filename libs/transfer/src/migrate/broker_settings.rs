@@ -113,7 +113,7 @@ impl Migration {
     async fn target_settings(&self, omissions: &mut Vec<String>) -> BTreeMap<i32, Values> {
         let admin = self.target.admin();
         let mut targets = BTreeMap::new();
-        let nodes = match admin.cluster_state().await {
+        let nodes = match admin.describe_cluster().await {
             Ok(cluster) => cluster.nodes,
             Err(error) => {
                 omissions.push(format!("Caudal's broker settings were not compared: {error}"));

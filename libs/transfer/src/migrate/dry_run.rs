@@ -135,10 +135,11 @@ impl Migration {
     async fn validate(&self, plan: &TopicPlan, offsets: SourceOffsets) -> Result<(), Error> {
         plan.check()?;
         if plan.status == Status::Missing {
-            let topic = NewTopic { configs: plan.settings.values.clone(), ..NewTopic::new(&plan.name) };
+            let mut topic = NewTopic::new(&plan.name);
+            topic.configs.clone_from(&plan.settings.values);
             let topic = topic.partitions(plan.partitions).replicas(plan.replicas);
             let topics = vec![topic.config(IMPORT_SOURCE, plan.origin.to_string())];
-            let options = CreateOptions { validate_only: true, if_not_exists: false };
+            let options = CreateOptions::default().validate_only(true);
             for (_, result) in self.target.admin().create_topics(topics, options).await? {
                 result.map_err(|error| plan.error(format!("cannot be created: {error}")))?;
             }

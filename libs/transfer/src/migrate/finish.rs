@@ -85,7 +85,7 @@ impl Migration {
         for Difference { group, topic, partition, offset } in
             differences(&self.target, &before.groups).await?
         {
-            let partitions = vec![TopicPartitions { topic, partitions: vec![partition] }];
+            let partitions = vec![TopicPartitions::new(topic, vec![partition])];
             self.target.admin().seek_group(&group, SeekTo::Offset(offset), partitions, false).await?;
         }
         let errors = self.copy_queues(&before, &ends).await;

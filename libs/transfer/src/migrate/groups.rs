@@ -143,12 +143,8 @@ async fn commit(target: &Client, group: &str, commits: &Commits) -> Result<(), E
 /// Returns the offsets that were rejected because the group has its own.
 async fn import(target: &Client, group: &str, commits: &Commits) -> Result<Commits, caudal_client::Error> {
     let mut conflicts = Commits::new();
-    let offsets = commits.iter().map(|((topic, partition), (offset, metadata))| NewOffset {
-        topic: topic.clone(),
-        partition: *partition,
-        offset: *offset,
-        leader_epoch: None,
-        metadata: metadata.clone(),
+    let offsets = commits.iter().map(|((topic, partition), (offset, metadata))| {
+        NewOffset::new(topic, *partition, *offset).metadata(metadata)
     });
     for offsets in offsets.collect::<Vec<_>>().chunks(OFFSETS_PER_COMMIT) {
         for rejected in target.admin().import_offsets(group, offsets.to_vec()).await? {

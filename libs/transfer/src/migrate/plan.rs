@@ -105,11 +105,11 @@ impl Migration {
         {
             return Err(error.clone().into());
         }
+        let brokers = self.target.admin().broker_addresses().await?.len();
         let plans = topics.into_iter().zip(configs).map(|(topic, configs)| {
             let copy = targets.get(&topic.name);
             let replicas = copy.map(|copy| copy.replicas).or(self.options.replicas);
-            let replicas = replicas
-                .unwrap_or_else(|| replication_factor(topic.replication_factor, target.brokers.len()));
+            let replicas = replicas.unwrap_or_else(|| replication_factor(topic.replication_factor, brokers));
             let origin =
                 Origin { cluster: self.source_id.clone(), topic: topic.id, started_ms: self.now_ms() };
             let mut plan = TopicPlan::new(topic, configs, replicas, origin);

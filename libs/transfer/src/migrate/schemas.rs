@@ -13,7 +13,6 @@ use caudal_display::counted::counted;
 use super::limits::REGISTRY_PAUSE_FACTOR;
 use super::plan::{migration_source, target_topics};
 use super::{Error, Event, Migration, Selection};
-use crate::schemas::or_empty;
 
 #[derive(Default)]
 pub(super) struct SchemaCopy {
@@ -38,7 +37,7 @@ impl SchemaCopy {
     pub(super) async fn copy(&mut self, migration: &Migration) -> Result<(), Error> {
         let Some(source) = migration.source_schemas().await? else { return Ok(()) };
         let registry = migration.target.schemas();
-        let target = registry.subjects(true).await.map_err(Error::Schemas)?;
+        let target = registry.including_deleted().subjects().await.map_err(Error::Schemas)?;
         if target.following && self.copied.as_ref() == Some(&source) {
             return Ok(());
         }
@@ -107,7 +106,7 @@ impl Migration {
         else {
             return Ok(None);
         };
-        let export = or_empty(source.client.schemas().export().await).map_err(Error::CaudalSource)?;
+        let export = source.client.schemas().export().await.map_err(Error::CaudalSource)?;
         if export.hidden > 0 {
             let subjects = counted(export.hidden.into(), "schema subject");
             self.warn_once(format!("the copy omits {subjects} that the source's user may not read"));
@@ -119,7 +118,7 @@ impl Migration {
     pub(super) async fn check_schemas(&self) -> Result<usize, Error> {
         let Some(source) = self.source_schemas().await? else {
             if let Some(source) = &self.options.caudal
-                && source.client.schemas().subjects(false).await.is_ok_and(|it| !it.subjects.is_empty())
+                && source.client.schemas().subjects().await.is_ok_and(|it| !it.subjects.is_empty())
             {
                 self.warn_once("the source's schemas are not copied: pass --schemas".to_owned());
             }
@@ -139,7 +138,7 @@ impl Migration {
 }
 
 pub(super) async fn state(target: &Client) -> Result<SubjectList, Error> {
-    or_empty(target.schemas().subjects(false).await).map_err(Error::Schemas)
+    target.schemas().subjects().await.map_err(Error::Schemas)
 }
 
 async fn unfinished_topic(target: &Client) -> Result<Option<String>, Error> {

@@ -34,7 +34,7 @@ const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 /// The predecessor of both timestamp limits, up to Kafka 3.9.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
-/// Caudal's largest batch, and its smallest segment. Below format level 4, a segment must also hold eight batches, less 1 KiB each.
+/// Caudal's largest batch, and its smallest segment.
 pub(super) const MESSAGE_BYTES_MAX: i64 = 16 << 20;
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
 
@@ -93,15 +93,9 @@ impl Settings {
                 "that is the maximum, so declare it in your tools",
             );
         }
-        let message_bytes = self.number(MAX_MESSAGE_BYTES).unwrap_or(0).max(0);
-        let smallest = SEGMENT_BYTES_MIN.max((message_bytes - 1024) * 8);
         match self.number(SEGMENT_BYTES) {
-            Some(bytes) if bytes < smallest => {
-                self.replace(
-                    SEGMENT_BYTES,
-                    smallest,
-                    "every format level supports that with this max.message.bytes",
-                );
+            Some(bytes) if bytes < SEGMENT_BYTES_MIN => {
+                self.replace(SEGMENT_BYTES, SEGMENT_BYTES_MIN, "that is the minimum");
             }
             Some(bytes) if bytes > i64::from(i32::MAX) => {
                 self.replace(SEGMENT_BYTES, i32::MAX.into(), "that is the maximum");
@@ -181,7 +175,7 @@ mod tests {
             ("+max.message.bytes", "104857600"),
             ("+segment.bytes", "1024"),
         ]);
-        assert_eq!(values(&settings), ["max.message.bytes=16777216", "segment.bytes=134209536"]);
+        assert_eq!(values(&settings), ["max.message.bytes=16777216", "segment.bytes=1048576"]);
         let listed: Vec<_> = settings.changes.iter().filter_map(|change| change.split('=').next()).collect();
         assert_eq!(listed, ["min.insync.replicas", "max.message.bytes", "segment.bytes"]);
     }

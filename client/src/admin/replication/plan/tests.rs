@@ -1,7 +1,7 @@
 //! Tests of the choice of brokers and leaders.
 
 use super::*;
-use crate::admin::{PartitionState, ReplicaState};
+use crate::admin::{MoveReason, ReplicaState};
 
 /// Brokers in these racks, numbered from 1, and a topic whose partitions are all on the first.
 fn grown(racks: &[&str], partitions: i32) -> Survey {
@@ -18,19 +18,17 @@ fn grown(racks: &[&str], partitions: i32) -> Survey {
     }
 }
 
-fn placement(partition: i32, nodes: &[i32], moving_to: &[i32]) -> PartitionPlacement {
+fn placement(partition: i32, nodes: &[i32], moving_to: &[i32]) -> PartitionState {
     let replica = |&node_id| ReplicaState { node_id, replica_id: 1, voter: true, in_step: true };
-    let state = PartitionState {
+    PartitionState {
         topic: "t".into(),
         partition,
         leader_node: Some(1),
         leader_epoch: 1,
         replicas: nodes.iter().map(replica).collect(),
-        high_watermark: 0,
         moving_to: moving_to.to_vec(),
-        closed: String::new(),
-    };
-    PartitionPlacement { state, move_reason: None, move_bytes_per_second: None, pin: None }
+        ..PartitionState::default()
+    }
 }
 
 fn targets(survey: &Survey) -> Vec<Vec<i32>> {
@@ -82,7 +80,7 @@ fn brokers_that_cannot_accept_a_replica_are_avoided_and_named() {
 #[test]
 fn a_pinned_partition_keeps_its_leader_and_a_draining_broker_leads_nothing() {
     let mut survey = grown(&[""; 3], 3);
-    survey.placements[1].pin = Some("replicas".into());
+    survey.placements[1].pin = Some(crate::admin::Pin::Replicas);
     assert_eq!(targets(&survey)[1][0], 1);
     survey.placements[1].pin = None;
     survey.nodes[0].draining = true;
@@ -91,16 +89,15 @@ fn a_pinned_partition_keeps_its_leader_and_a_draining_broker_leads_nothing() {
 
 #[test]
 fn a_partition_is_complete_only_when_its_move_has_ended() {
-    for (nodes, moving_to, reason, expected) in [
+    for (nodes, moving_to, move_reason, expected) in [
         (&[1][..], &[][..], None, Stage::Lacking),
-        (&[1, 2, 3], &[1, 2, 3], Some("manual"), Stage::Moving),
-        (&[1, 2, 3], &[1], Some("manual"), Stage::Deferred),
+        (&[1, 2, 3], &[1, 2, 3], Some(MoveReason::Manual), Stage::Moving),
+        (&[1, 2, 3], &[1], Some(MoveReason::Manual), Stage::Deferred),
         (&[1, 2, 3], &[], None, Stage::Complete),
-        (&[1, 2, 3], &[1, 2, 4], Some("balance"), Stage::Complete),
+        (&[1, 2, 3], &[1, 2, 4], Some(MoveReason::Balance), Stage::Complete),
         (&[1, 2, 3, 4, 5], &[], None, Stage::Complete),
     ] {
-        let move_reason = reason.map(str::to_owned);
-        let placement = PartitionPlacement { move_reason, ..placement(0, nodes, moving_to) };
+        let placement = PartitionState { move_reason, ..placement(0, nodes, moving_to) };
         assert_eq!(stage(&placement, 3), expected, "{placement:?}");
     }
 }

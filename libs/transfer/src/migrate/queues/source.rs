@@ -87,7 +87,7 @@ impl SourceQueue {
         name: String,
         origin: String,
     ) -> Result<Option<SourceQueue>, caudal_client::Error> {
-        let described = match admin.describe_queue_with_finished(&name).await {
+        let described = match admin.export_queue(&name).await {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             described => described?,
         };
