@@ -135,7 +135,8 @@ fn a_broker_that_is_removed_is_emptied_and_then_forgotten() {
     let (mut control, id) = with_topic(4);
     let remove = |node| Request::RemoveNode { node: NodeId(node), validate_only: false };
     assert_eq!(control.ask(remove(2)).0, Reply::Done(Ok(())));
-    let other = refused(control.ask_in_vain(remove(3))).to_string();
+    // This catalog is below the floor, where a second removal had no effect.
+    let other = refused(control.catalog.apply(Command::RemoveNode { node: NodeId(3) }).0).to_string();
     assert!(other.contains("node 2 is being removed"), "{other}");
     control.ask(move_to(&[1, 3, 4]));
     assert_eq!(control.catalog.apply(Command::Forget { node: NodeId(2) }).1, [], "it still has a replica");
