@@ -127,23 +127,20 @@ async fn redrive_writes_only_what_the_source_topic_has_had() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_copies_only_annotations_keeps_a_blocked_subscription_stopped() {
+async fn a_subscription_that_an_old_backup_marks_as_blocked_is_created_without_an_owner() {
     let (site, _) = Site::start().await;
     let mut queues = QueueServiceClient::new(Client::of_new_user(&site, "bob").0);
-    site.ok("user delete ann --yes");
-    for expected in ["(nobody)", "bob"] {
-        // The requests of release 0.3.0.
-        let describe = v1::DescribeQueueRequest { queue: QUEUE.into(), with_finished: true };
-        let saved = queues.describe_queue(describe).await.unwrap().into_inner().queue.unwrap();
+    for (annotation, expected) in [("caudal.owner.blocked", "(nobody)"), ("other", "bob")] {
         site.ok("queue delete shop.billing --yes");
         let create = v1::CreateQueueRequest {
             queue: QUEUE.into(),
             topics: vec!["shop.orders".into()],
-            annotations: saved.annotations,
+            annotations: [(annotation.to_owned(), "true".to_owned())].into(),
             ..Default::default()
         };
-        assert_eq!(queues.create_queue(create).await.unwrap().into_inner().owner, expected);
-        site.ok("queue alter shop.billing --owner (operator)");
+        let created = queues.create_queue(create).await.unwrap().into_inner();
+        assert_eq!(created.owner, expected);
+        assert!(!created.annotations.contains_key("caudal.owner.blocked"));
     }
 }
 

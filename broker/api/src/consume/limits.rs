@@ -64,7 +64,7 @@ pub(super) const LEASE_MICROS: u64 = 9_000_000;
 /// A stream ends after this long without a heartbeat, so that its client tries another broker.
 pub(super) const SILENCE_MICROS_MAX: u64 = 20_000_000;
 
-/// The least time between two heartbeats without a change: coordinators before 0.8.0 do not hold them.
+/// The least time between two heartbeats without a change: a coordinator that is shutting down does not hold them.
 pub(super) const HEARTBEAT_PAUSE_MICROS: u64 = 1_000_000;
 
 /// The pause after a heartbeat, a commit or a lookup has failed.

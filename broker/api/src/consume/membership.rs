@@ -59,7 +59,7 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(context: RequestContext, options: Arc<Options>) -> Membership {
-        // As in Kafka, the id begins with the client's name. Coordinators before 0.8.0 show only the id.
+        // As in Kafka, the id begins with the client's name.
         let name: String = options.client_id.chars().take_while(|it| !it.is_whitespace()).collect();
         let random = uuid::Uuid::new_v4().as_u64_pair().1;
         Membership {

@@ -7,14 +7,14 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
     Action, Counts, Definition, Holder, Partition, Progress, Request, Status, Totals,
 };
+use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
-use caudal_proto::v1::{self, Reason};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
-use super::owner::{mark_if_blocked, push_host};
+use super::owner::push_host;
 use super::positions::{end_of, partitions_of};
 use crate::errors::{Failed, mismatched_reply};
 use crate::topics::coordinators;
@@ -57,9 +57,6 @@ impl RequestContext {
             unnoticed.extend(self.unmatched_filter(&status, &logs).await);
             let problems = description.findings.iter().take_while(|finding| finding.is_problem).count();
             description.findings.splice(problems..problems, unnoticed);
-            if request.with_finished {
-                mark_if_blocked(&mut description);
-            }
             Ok(description)
         })
     }
@@ -88,8 +85,6 @@ impl RequestContext {
             for (home, listed) in listing.join_all().await {
                 match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
                     Ok(listed) => statuses.extend(listed.statuses),
-                    // An older release has no queues.
-                    Err(error) if error.reason() == Reason::OldBroker => {}
                     Err(error) => {
                         let message = format!(
                             "the queues of __groups:{} are missing: {}",
@@ -115,7 +110,7 @@ impl RequestContext {
         })
     }
 
-    /// The coordinator partitions that this broker leads and that may have queues.
+    /// The coordinator partitions that this broker leads.
     pub(crate) fn local_homes(&self) -> Vec<i32> {
         let all = coordinators::partitions(&self.views).into_iter();
         all.filter(|home| self.views.leader(*home).0 == self.views.node())

@@ -18,15 +18,14 @@ pub const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
 /// The annotation in which a standby keeps the owner that a failover or a restore will set.
 pub(super) const PARKED_OWNER: &str = "caudal.migrate.owner";
 
-/// Marks a queue whose owner cannot act in the description that backups save, because release 0.3.0 restores annotations but no
-/// owners. Creating a queue consumes it.
+/// In backups up to release 0.8.0, it marks a queue whose owner could not act. Creating a queue consumes it.
 const BLOCKED: &str = "caudal.owner.blocked";
 
 const ANONYMOUS: &str = "(anonymous)";
 const OPERATOR: &str = "(operator)";
 const NOBODY: &str = "(nobody)";
 
-/// No user has this id, so release 0.3.0 also takes it for a deleted one.
+/// No user has this id, so it is taken for a deleted one.
 const NOBODY_ID: UserId = UserId(u64::MAX);
 
 /// Whether a request says where records go, which makes its caller the owner.
@@ -37,14 +36,6 @@ pub(super) fn sets_destination(request: &v1::AlterQueueRequest) -> bool {
         request.annotations.get(PUSH_ENDPOINT),
     ];
     destinations.into_iter().flatten().any(|destination| !destination.is_empty())
-}
-
-pub(super) fn mark_if_blocked(description: &mut v1::QueueDescription) {
-    if !description.owner_problem.is_empty()
-        && let Some(queue) = &mut description.queue
-    {
-        queue.annotations.insert(BLOCKED.to_owned(), "true".to_owned());
-    }
 }
 
 /// The copy of a blocked queue gets no owner, unless the request names one.

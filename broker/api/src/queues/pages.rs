@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Action, Request, Response, Selection};
-use caudal_proto::v1::{self, Reason};
+use caudal_proto::v1;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
@@ -50,9 +50,7 @@ impl RequestContext {
                     cursors
                         .extend(statuses.last().filter(|_| has_more).map(|last| (home, last.name.clone())));
                     for status in statuses {
-                        // An older coordinator returns all its queues.
-                        if selection.matches(&status.name, &status.definition)
-                            && is_wanted(&status.name)
+                        if is_wanted(&status.name)
                             && self.may(Right::group(Operation::Describe, &status.name))
                         {
                             page.insert(status.name, status.definition);
@@ -76,11 +74,7 @@ impl RequestContext {
 
     pub(super) async fn select(&self, home: i32, selection: Selection) -> Result<(i32, Response), Failed> {
         let response = timeout(DESCRIBE_WAIT, self.at_coordinator(request(home, selection))).await;
-        match response.map_err(|_| Refusal::LeaderNotReady)? {
-            // An older release has no queues.
-            Err(failed) if failed.error().reason() == Reason::OldBroker => Ok((home, Response::default())),
-            response => Ok((home, response?)),
-        }
+        Ok((home, response.map_err(|_| Refusal::LeaderNotReady)??))
     }
 
     /// The names of the queues that this broker coordinates and that have an annotation, for a handle of the broker itself.

@@ -22,10 +22,9 @@ use crate::topics::coordinators;
 pub(super) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
-        let (groups, queues, mut unserved) =
-            tokio::join!(look(&context), context.local_queues(true), context.unserved_forwarders());
-        unserved.extend(context.queues_without_timer(&queues).await);
-        crate::queues::health::report(&context, &queues, unserved);
+        let (groups, queues) = tokio::join!(look(&context), context.local_queues(true));
+        let without_timer = context.queues_without_timer(&queues).await;
+        crate::queues::health::report(&context, &queues, without_timer);
         let early =
             |queue: &Queue| context.early_records(&queue.name, queue.created_ms).map_or(0, |it| it.records);
         context.areas.groups.surveys.keep(GroupsLook { queues: sample_queues(queues, early), ..groups });

@@ -146,7 +146,7 @@ impl RequestContext {
     }
 }
 
-/// An interrupted change, or one through a broker of release 0.7.0, reaches only one of the two queues.
+/// An interrupted change reaches only one of the two queues.
 fn mismatch(status: &Status, timer: &v1::QueueDescription) -> Option<String> {
     let timer = timer.queue.as_ref()?;
     let waiting = waiting_topic(&timer.name);

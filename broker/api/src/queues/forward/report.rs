@@ -11,9 +11,6 @@ use crate::RequestContext;
 use crate::queues::describe::Logs;
 use crate::queues::limits::{FORWARD_CLOCK_MARGIN_MS, FORWARD_LATE_MS};
 
-const OLD_COORDINATOR: &str = "The queue cannot forward records, because its coordinator runs a release without delayed \
-                               delivery. Upgrade all brokers; the records wait until then.";
-
 impl RequestContext {
     /// Completes the description of a forwarding queue, whose waiting records are not lag.
     pub(in crate::queues) fn with_forwarding(
@@ -51,24 +48,17 @@ impl RequestContext {
     }
 
     fn forward_problem(&self, status: &Status, late_ms: Option<i64>) -> Option<String> {
-        let Some(error) = &status.forward_error else { return Some(OLD_COORDINATOR.to_owned()) };
         let route = match self.forward_route(&status.name, &status.definition) {
             Ok(route) => route,
             Err(problem) => return Some(problem),
         };
         // Errors during an election pass before records are that late.
+        let error = status.forward_error.as_deref().unwrap_or_default();
         if !error.is_empty() && late_ms >= Some(FORWARD_LATE_MS) {
             return Some(format!("The queue cannot forward some records, and keeps trying: {error}."));
         }
         let flaw = waiting_topic_flaw(&route.waiting)?;
         Some(format!("Waiting records can be lost. Configure topic {} with {flaw}.", route.waiting.name))
-    }
-
-    /// The health warnings that coordinators of an older release cannot give themselves, by queue.
-    pub(crate) async fn unserved_forwarders(&self) -> Vec<(String, String)> {
-        let mut queues = self.forwarding_queues(|queue| !self.coordinates_queue(queue)).await;
-        queues.retain(|status| status.forward_error.is_none() && !is_standby(&status.definition));
-        queues.into_iter().map(|status| (status.name, OLD_COORDINATOR.to_owned())).collect()
     }
 }
 
