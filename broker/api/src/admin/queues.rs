@@ -271,7 +271,7 @@ impl RequestContext {
     /// Jobs that the forwarding queue has not read are still in its inputs, so they do not count as waiting.
     async fn unscheduled_warning(&self, forwarder: &str) -> Result<Option<String>, Failed> {
         let request = v1::DescribeQueueRequest { queue: forwarder.to_owned(), with_finished: false };
-        let description = self.for_queues().describe_queue(request).await?;
+        let description = self.for_queues().describe_one_queue(request).await?;
         let records = match description.lag {
             _ if description.forwarding.is_none() => return Ok(None),
             Some(0) => return Ok(None),

@@ -37,9 +37,11 @@ impl RequestContext {
         })
     }
 
+    /// Describes a queue without its timer, whose coordinator it therefore does not need.
+    ///
     /// # Errors
     /// The queue does not exist, or the caller may not describe it.
-    pub fn describe_queue(
+    pub fn describe_one_queue(
         &self,
         request: v1::DescribeQueueRequest,
     ) -> Boxed<'_, Result<v1::QueueDescription, Failed>> {
@@ -94,7 +96,10 @@ impl RequestContext {
                     }
                 }
             }
-            Ok(v1::ListQueuesResponse { queues: self.summaries(statuses, request.with_lag).await, errors })
+            let queues = self.summaries(statuses, request.with_lag).await;
+            let mut response = v1::ListQueuesResponse { queues, errors };
+            self.add_delays(&mut response);
+            Ok(response)
         })
     }
 

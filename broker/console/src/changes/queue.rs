@@ -103,7 +103,7 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
 /// What a seek does to the jobs that wait for their time. The seek itself reports any error.
 async fn waiting_warning(call: &Call, queue: &v1::Queue, is_to_end: bool) -> Markup {
     let request = v1::DescribeQueueRequest { queue: queue.name.clone(), with_finished: false };
-    let description = call.context.describe_queue_with_timer(request).await.unwrap_or_default();
+    let description = call.context.describe_queue(request).await.unwrap_or_default();
     html! {
         @if let Some(state) = description.delays.or(description.forwarding).filter(|it| it.waiting != Some(0)) {
             (notice(Tone::Warning, html! {

@@ -24,7 +24,7 @@ use crate::view::widgets::{Tone, badge, card, name_link, notice};
 pub(crate) async fn page(call: &Call) -> Outcome {
     let (name, paging) = (call.parameters.text("id"), Paging::parse(&call.parameters)?);
     let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-    let description = call.context.describe_queue_with_timer(request).await?;
+    let description = call.context.describe_queue(request).await?;
     let queue = description.queue.clone().unwrap_or_default();
     let forwards = description.forwarding.is_some();
     // The jobs that wait for their time are not lag.

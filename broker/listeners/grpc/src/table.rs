@@ -68,8 +68,8 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(CREATE_QUEUE, Login, async |api, it| api.create_queue(it).await),
         unary(ALTER_QUEUE, Login, async |api, it| api.alter_queue(it).await),
         unary(DELETE_QUEUE, Login, async |api, it| api.delete_queue(it).await),
-        unary(LIST_QUEUES, Login, async |api, it| api.list_queues_with_timers(it).await),
-        unary(DESCRIBE_QUEUE, Login, async |api, it| api.describe_queue_with_timer(it).await),
+        unary(LIST_QUEUES, Login, async |api, it| api.list_queues(it).await),
+        unary(DESCRIBE_QUEUE, Login, async |api, it| api.describe_queue(it).await),
         unary(SEEK_QUEUE, Login, async |api, it| api.seek_queue(it).await),
         unary(LIST_WAITING_JOBS, Login, async |api, it| api.list_waiting_jobs(it).await),
         unary(RECEIVE, Login, async |api, it| api.receive(it).await.map(|received| received.response))

@@ -37,18 +37,18 @@ fn finding(kind: &str, is_problem: bool, message: String) -> v1::QueueFinding {
 }
 
 impl RequestContext {
-    /// Like [`RequestContext::describe_queue`]. The permission to describe a queue with delays covers the state of its timer.
+    /// Describes a queue with its timer. The permission to describe a queue with delays covers the state of its timer.
     ///
     /// # Errors
     /// The queue does not exist, or the caller may not describe it.
-    pub fn describe_queue_with_timer(
+    pub fn describe_queue(
         &self,
         request: v1::DescribeQueueRequest,
     ) -> Boxed<'_, Result<v1::QueueDescription, Failed>> {
         Box::pin(async move {
             // Backups and standbys copy the two queues one by one.
             let is_for_copy = request.with_finished;
-            let mut description = self.describe_queue(request).await?;
+            let mut description = self.describe_one_queue(request).await?;
             let Some(queue) = with_delays(&description).filter(|_| !is_for_copy).cloned() else {
                 return Ok(description);
             };
@@ -58,7 +58,7 @@ impl RequestContext {
             let mut unscheduled = 0;
             let mut added = Vec::from_iter(subscriptions::finding(&status, &queue));
             let request = v1::DescribeQueueRequest { queue: timer_name(&queue.name), with_finished: false };
-            match self.for_queues().describe_queue(request).await {
+            match self.for_queues().describe_one_queue(request).await {
                 Ok(timer) if timer.forwarding.as_ref().is_some_and(|it| it.target == delays.target) => {
                     delays = timer.forwarding.clone().unwrap_or_default();
                     unscheduled = timer.lag.unwrap_or(0);
@@ -99,35 +99,25 @@ impl RequestContext {
         })
     }
 
-    /// Like [`RequestContext::list_queues`]. Timers stay in the list, because the backups of every release need them.
-    ///
-    /// # Errors
-    /// The cluster has no coordinator partitions yet.
-    pub fn list_queues_with_timers(
-        &self,
-        request: v1::ListQueuesRequest,
-    ) -> Boxed<'_, Result<v1::ListQueuesResponse, Failed>> {
-        Box::pin(async move {
-            let mut response = self.list_queues(request).await?;
-            let mut timers = BTreeMap::new();
-            for description in &response.queues {
-                if let (Some(queue), Some(forwarding)) = (&description.queue, &description.forwarding) {
-                    timers.insert(queue.name.clone(), forwarding.clone());
-                }
+    /// Completes the queues with delays in a list. Their timers stay in it, because backups need them.
+    pub(in crate::queues) fn add_delays(&self, response: &mut v1::ListQueuesResponse) {
+        let mut timers = BTreeMap::new();
+        for description in &response.queues {
+            if let (Some(queue), Some(forwarding)) = (&description.queue, &description.forwarding) {
+                timers.insert(queue.name.clone(), forwarding.clone());
             }
+        }
 
-            let is_complete = response.errors.is_empty();
-            for description in &mut response.queues {
-                let Some(queue) = with_delays(description) else { continue };
-                let timer = timer_name(&queue.name);
-                let mut absent = v1::QueueForwarding { target: due_topic(&queue.name), ..Default::default() };
-                if is_complete && self.may(Right::group(Operation::Describe, &timer)) {
-                    NO_TIMER.clone_into(&mut absent.problem);
-                }
-                description.delays = Some(timers.remove(&timer).unwrap_or(absent));
+        let is_complete = response.errors.is_empty();
+        for description in &mut response.queues {
+            let Some(queue) = with_delays(description) else { continue };
+            let timer = timer_name(&queue.name);
+            let mut absent = v1::QueueForwarding { target: due_topic(&queue.name), ..Default::default() };
+            if is_complete && self.may(Right::group(Operation::Describe, &timer)) {
+                NO_TIMER.clone_into(&mut absent.problem);
             }
-            Ok(response)
-        })
+            description.delays = Some(timers.remove(&timer).unwrap_or(absent));
+        }
     }
 
     /// The health warnings for those of these queues whose timers are missing, by queue.

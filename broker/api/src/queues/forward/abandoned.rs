@@ -49,7 +49,7 @@ impl RequestContext {
     /// What deleting a queue now would give up in one of its topics. The caller has checked the permission to delete it.
     pub(crate) async fn unfinished_in(&self, queue: &str, topic: &str) -> Result<Abandoned, Failed> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), with_finished: false };
-        let mut partitions = self.for_queues().describe_queue(request).await?.partitions;
+        let mut partitions = self.for_queues().describe_one_queue(request).await?.partitions;
         partitions.retain(|it| it.topic == topic && it.lag != Some(0));
         Ok(Abandoned {
             topic: topic.to_owned(),

@@ -104,7 +104,7 @@ pub(super) async fn check_empty(kafka: &Kafka, name: &str) -> Result<(), ShareEr
     check_coordinator(kafka, name)?;
     if kafka.share_groups.members.count(name, now_ms(kafka)) == 0 {
         let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-        match kafka.context.describe_queue(request).await.map_err(ShareError::from) {
+        match kafka.context.describe_one_queue(request).await.map_err(ShareError::from) {
             Ok(description) if !description.receivers.is_empty() => {}
             Err(error) if error.code != ErrorCode::GROUP_ID_NOT_FOUND => return Err(error),
             _ => return Ok(()),

@@ -60,7 +60,7 @@ async fn describe_group(
     topics: Option<Vec<describe::Topic>>,
 ) -> Result<Vec<describe::TopicResult>, ShareError> {
     let request = v1::DescribeQueueRequest { queue: group.to_owned(), with_finished: false };
-    let description = match kafka.context.describe_queue(request).await.map_err(ShareError::from) {
+    let description = match kafka.context.describe_one_queue(request).await.map_err(ShareError::from) {
         Err(error) if error.code == ErrorCode::GROUP_ID_NOT_FOUND => v1::QueueDescription::default(),
         result => result?,
     };
