@@ -8,7 +8,7 @@ pub use caudal_broker_http::limits::*;
 pub use caudal_broker_kafka::limits::*;
 
 /// How long a shutdown waits first for `Consume` streams: for their acknowledgements, and then for their commits.
-pub const DRAIN_MS: u64 = caudal_broker_api::consume::limits::CONSUME_DRAIN_MS + 2_000;
+pub const DRAIN_MS: u64 = caudal_broker_api_consume::limits::CONSUME_DRAIN_MS + 2_000;
 
 /// How long an orderly stop waits for the clients' streams to end.
 pub const STOP_GRACE_MS: u64 = 2_000;

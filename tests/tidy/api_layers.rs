@@ -30,8 +30,7 @@ const LAYERS: &[&str] = &[
     "transactions",
     "statistics",
     "groups",
-    "consume",
-    "queues",
+    "extension",
     "admin",
     "listener",
     "services",
@@ -42,10 +41,17 @@ const LAYERS: &[&str] = &[
 const HOLDER: &str = "context";
 
 /// The code that depends on `api`. Its functions cannot be meant by a call in `api`.
-const DEPENDANTS: &[&str] = &["broker/console/", "broker/listeners/", "broker/monitoring/", "broker/src/"];
+const DEPENDANTS: &[&str] = &[
+    "broker/api/consume/",
+    "broker/api/queues/",
+    "broker/console/",
+    "broker/listeners/",
+    "broker/monitoring/",
+    "broker/src/",
+];
 
 /// The names of variables and fields that are a `RequestContext`, and of the methods that return one.
-const HANDLES: &[&str] = &["context", "broker", "owner", "as_broker", "as_owner", "for_queues", "needing"];
+const HANDLES: &[&str] = &["context", "broker", "as_broker", "as_stored_caller", "needing"];
 
 /// A file of a layer.
 struct File<'a> {
@@ -273,10 +279,10 @@ fn each_kind_of_upward_use_is_reported() {
         ("topics/a.rs", "impl RequestContext {\n    fn f() { self.list(); }\n}", "`list` of `groups`"),
         ("topics/a.rs", "impl Caller for RequestContext {\n    fn f() { Self::list(self); }\n}", "`list`"),
         ("topics/a.rs", "fn f() { self.context.clone().list(); }", "`list`"),
-        ("topics/a.rs", "fn f() { it.as_owner(g(1))?.list(); }", "`list`"),
+        ("topics/a.rs", "fn f() { it.as_stored_caller(g(1))?.list(); }", "`list`"),
         ("topics/a.rs", "fn f() { all.map(RequestContext::list); }", "`list`"),
         ("budget/a.rs", "fn f() { context.security.mode }", "`security` of `access`"),
-        ("topics/a.rs", "fn f() { &it.areas.queues }", "`queues` of `queues`"),
+        ("topics/a.rs", "fn f() { &it.areas.extension }", "`extension` of `extension`"),
     ] {
         let found = breaches_with(file, code);
         assert!(matches!(&found[..], [breach] if breach.contains(expected)), "{code}: {found:?}");
@@ -286,7 +292,7 @@ fn each_kind_of_upward_use_is_reported() {
 #[test]
 fn downward_uses_and_other_functions_of_the_same_name_pass() {
     for (file, code) in [
-        ("queues/a.rs", "use crate::{Boxed, groups};\nfn f() { context.seek(context.areas.groups); }"),
+        ("admin/a.rs", "use crate::{Boxed, groups};\nfn f() { context.seek(context.areas.groups); }"),
         ("groups/c.rs", "fn f() { context.list(context.security); }"),
         ("topics/a.rs", "fn f() { context.views.list(); view(context).list(); } // context.seek()"),
         ("topics/a.rs", "impl RequestContext {\n}\nimpl Other {\n    fn f() { self.list(); }\n}"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 15] = [
+const LAYERS: [&str; 17] = [
     "base",
     "fs",
     "log",
@@ -20,6 +20,8 @@ const LAYERS: [&str; 15] = [
     "runtime",
     "inventory",
     "api",
+    "api-consume",
+    "api-queues",
     "monitoring",
 ];
 
@@ -101,10 +103,10 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
             true
         }
         _ if directory == "broker/console" || directory.starts_with("broker/listeners/") => {
-            is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())
+            is_protocol || other.starts_with("caudal-broker-api") || (is_dev && other_layer.is_some())
         }
         _ => {
-            let own = layer(directory.strip_prefix("broker/"))?;
+            let own = layer(Some(&directory.strip_prefix("broker/")?.replace('/', "-")))?;
             is_protocol || other_layer.is_some_and(|other| other < own)
         }
     };
@@ -170,6 +172,9 @@ fn the_rules_can_be_broken() {
     let (listener, state) = ("broker/listeners/new/Cargo.toml", "broker/state/Cargo.toml");
     assert_eq!(broken(listener, "[dependencies]\ncaudal-broker-api.workspace = true"), 0);
     assert_eq!(broken(listener, "[dependencies]\ncaudal-broker-runtime.workspace = true"), 1);
+    let (api, queues) = ("broker/api/Cargo.toml", "broker/api/queues/Cargo.toml");
+    assert_eq!(broken(queues, "[dependencies]\ncaudal-broker-api.workspace = true"), 0);
+    assert_eq!(broken(api, "[dev-dependencies]\ncaudal-broker-api-queues.workspace = true"), 1);
     assert_eq!(broken(state, "[dependencies]\ncaudal-broker-log.workspace = true"), 0);
     assert_eq!(broken(state, "[dev-dependencies]\ncaudal-broker-node.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);

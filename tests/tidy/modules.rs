@@ -30,6 +30,9 @@ const BYTES: &[&str] = &[
     "async",
 ];
 
+/// What would let a listener or the console act as the broker, or read the catalog without a permission.
+const PRIVILEGED: &[&str] = &["Privileged", "caudal_broker_api_queues::server"];
+
 /// The beginning of a path, and the crates and modules that its files must not name.
 const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/base/src/", PURE),
@@ -45,9 +48,11 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/shard/src/", PURE),
     ("broker/shard/src/", &["raft", "protobuf", "caudal_broker_config"]),
     ("broker/runtime/src/", &["tonic", "raft", "protobuf"]),
-    ("broker/api/src/", &["hyper", "raft", "protobuf", "std::fs"]),
+    ("broker/api/", &["hyper", "raft", "protobuf", "std::fs"]),
     ("broker/monitoring/src/", &["hyper", "raft", "protobuf", "std::fs"]),
     ("broker/listeners/", &["raft", "protobuf", "std::fs", "caudal_broker_api::server"]),
+    ("broker/listeners/", PRIVILEGED),
+    ("broker/console/", PRIVILEGED),
     ("broker/listeners/kafka/", &["tonic", "hyper"]),
     ("broker/listeners/http/", &["tonic"]),
 ];
@@ -72,7 +77,7 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
 /// Every line of `api` outside `remote/` that names a connection or a generated client.
 pub(crate) fn own_connections(sources: &[Source]) -> Vec<String> {
     let is_checked =
-        |path: &str| path.starts_with("broker/api/src/") && !path.starts_with("broker/api/src/remote/");
+        |path: &str| path.starts_with("broker/api/") && !path.starts_with("broker/api/src/remote/");
     let connects = |line: &str| {
         has_word(line, "Channel")
             || ["ServiceClient", "_service_client", "tonic::client"].iter().any(|it| line.contains(it))
@@ -104,6 +109,7 @@ fn the_table_can_be_broken() {
     assert_eq!(broken("broker/node/src/consensus/a.rs", "use caudal_broker_state::Catalog;"), 1);
     assert_eq!(broken("broker/listeners/kafka/src/a.rs", "use tonic::Status;"), 1);
     assert_eq!(broken("broker/listeners/grpc/src/a.rs", "use caudal_broker_api::server::contexts;"), 1);
+    assert_eq!(broken("broker/console/src/a.rs", "use caudal_broker_api::{extension::Privileged};"), 1);
 }
 
 #[test]

@@ -13,8 +13,6 @@
 //! | [`relay`] | produce, fetch and find offsets in partitions that other brokers lead |
 //! | [`webhooks`] | verify and store a signed delivery |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
-//! | [`consume`] | read in a group for a client that only acknowledges |
-//! | [`queues`] | create, alter, describe, seek, receive, settle |
 //! | [`schemas`] | register, find, delete, configure, export, import |
 //! | [`access`] | authenticate, check a permission, wait for a quota |
 //! | [`transactions`] | transactional producers, their offsets, and administration |
@@ -22,6 +20,7 @@
 //! | [`redirect`] | end a connection, so that its client reaches another broker |
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
+//! Queues and `Consume` streams are crates above this one, in `queues/` and `consume/`; [`extension`] has what only they may use.
 //! [`server`] is for the code that starts a broker, and `services` has the background work. The modules are layers:
 //! `docs/internals/architecture.md` lists all of them in their order.
 //!
@@ -35,13 +34,12 @@ pub mod access;
 pub mod admin;
 pub mod budget;
 pub mod cluster;
-pub mod consume;
 mod context;
 pub mod errors;
+pub mod extension;
 pub mod groups;
 pub mod limits;
 pub mod listener;
-pub mod queues;
 pub mod records;
 pub mod redirect;
 pub mod relay;

@@ -22,7 +22,7 @@ impl RequestContext {
 
     /// Closes a connection as soon as it has no request, so that its client connects again. A connection that stays busy for
     /// [`RECONNECT_MS`] is left open, because closing it would make the outcome of its writes unknown.
-    pub(crate) fn close_when_idle(&self, client: &Arc<ClientConnection>) {
+    pub fn close_when_idle(&self, client: &Arc<ClientConnection>) {
         if client.is_closing.swap(true, Ordering::Relaxed) {
             return;
         }

@@ -29,15 +29,14 @@ use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
 use crate::budget::usage;
 pub use crate::cluster::members::newcomers;
-use crate::consume::ConsumeMemory;
 pub use crate::context::about::{About, SaslPlaintext};
 use crate::context::areas::Areas;
+use crate::extension::Extensions;
 use crate::groups::GroupMemory;
 use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
-use crate::queues::QueueMemory;
 use crate::records::RecordMemory;
 use crate::relay::RelayMemory;
 use crate::remote::Connections;
@@ -87,9 +86,6 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let clients = Arc::new(Clients::new(views.sizing));
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling), Arc::clone(&clients));
-    let consume = ConsumeMemory::new(Arc::clone(&clients), tls, meters.shards.len());
-    let consume_usage = consume.usage();
-    views.usage.register(move |_| consume_usage());
 
     let areas = Arc::new(Areas {
         remote: Outages::default(),
@@ -99,8 +95,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         webhooks,
         statistics: Statistics::new(Arc::clone(&meters)),
         groups: GroupMemory::new(Arc::clone(&meters.groups)),
-        consume,
-        queues: QueueMemory::default(),
+        extension: Extensions::new(tls, meters.shards.len()),
     });
 
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{Needs, Operation, Right};
+use caudal_broker_api_queues::QueueContext;
 
 use crate::Options;
 use crate::scan::Turns;
@@ -22,6 +23,11 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// The queues, as the caller may use them.
+    pub(crate) fn queues(&self) -> QueueContext {
+        QueueContext::new(&self.context)
+    }
+
     /// The broker, for a call that requires this operation on its topics.
     pub(crate) fn topics(&self, operation: Operation) -> RequestContext {
         self.context.needing(Needs::Topic(operation))

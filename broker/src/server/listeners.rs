@@ -194,6 +194,7 @@ impl Listeners {
     /// Serves until the broker stops and the clients' open requests are answered. Returns `false` if the broker has failed.
     pub(super) async fn serve(self, context: RequestContext, life: &Arc<Lifecycle>) -> bool {
         let mut maintaining = api::server::maintain(&context);
+        caudal_broker_api_queues::server::maintain(&context, &mut maintaining);
         let (mut servers, mut from_brokers) = (JoinSet::new(), Some(self.from_brokers));
         for (listener, endpoint, socket, limit) in self.sockets {
             if context.shard() == 0 {

@@ -217,7 +217,7 @@ impl Broker {
     }
 
     fn contexts(&self, handle: Handle) -> Vec<RequestContext> {
-        api::server::contexts(api::server::Parts {
+        let contexts = api::server::contexts(api::server::Parts {
             about: Arc::clone(&self.about),
             handle,
             views: Arc::clone(&self.views),
@@ -229,7 +229,10 @@ impl Broker {
             oidc: self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider)),
             webhooks: Arc::clone(&self.webhooks),
             connections: self.connections,
-        })
+        });
+        caudal_broker_api_consume::install(&contexts[0]);
+        caudal_broker_api_queues::server::install(&contexts[0]);
+        contexts
     }
 
     /// The broker as the HTTP pages see it; `handle` calls its shards.

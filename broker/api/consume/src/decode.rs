@@ -5,12 +5,11 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes};
+use caudal_broker_api::limits::INFLATE_BYTES_MAX;
 use caudal_broker_base::ids::PartitionId;
 use caudal_proto::batch::{self, Record, Records};
 use caudal_proto::v1::PartitionError;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64};
-
-use crate::limits::INFLATE_BYTES_MAX;
 
 /// Why a partition cannot be read further.
 #[derive(Debug)]

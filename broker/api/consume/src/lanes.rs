@@ -7,6 +7,8 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
+use caudal_broker_api::extension::{Privileged, is_quick_to_decode, topic_ref_by_id};
+use caudal_broker_api::limits::{ITEMS_PER_REQUEST_MAX, PLAIN_AT_ONCE_BYTES};
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_proto::batch::Header;
 use caudal_proto::v1;
@@ -18,15 +20,11 @@ use super::job::Job;
 use super::limits::{DOUBLINGS_MAX, POLL_MS, READ_PATIENCE_MS, READ_PAUSE_MS};
 use super::memory::{Account, Held};
 use super::positions::Positions;
-use crate::RequestContext;
-use crate::limits::{ITEMS_PER_REQUEST_MAX, PLAIN_AT_ONCE_BYTES};
-use crate::records::plain;
-use crate::topics::locate;
 
 /// What a read needs. It is cloned for each.
 #[derive(Clone)]
 pub(super) struct Reader {
-    pub context: RequestContext,
+    pub context: Privileged,
     pub account: Account,
     /// The largest response that the client accepts.
     pub message_bytes: usize,
@@ -84,10 +82,10 @@ struct Item {
 
 impl Lanes {
     /// Sorts the readable partitions into lanes. A lane whose partitions have changed starts again.
-    pub(super) fn regroup(&mut self, context: &RequestContext, positions: &Positions) {
+    pub(super) fn regroup(&mut self, context: &Privileged, positions: &Positions) {
         let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, position) in positions.iter().filter(|(_, position)| position.readable().is_some()) {
-            let leader = context.views.leader(id).0.filter(|_| !position.is_failing);
+            let leader = context.views().leader(id).0.filter(|_| !position.is_failing);
             by_leader.entry(leader).or_default().push(id);
         }
         let mut wanted = Vec::new();
@@ -233,7 +231,7 @@ struct Plan {
 impl Reader {
     async fn fetch(self, plan: Plan) -> Outcome {
         let held = if plan.reserves { self.account.reserve(plan.bytes).await } else { self.account.hold(0) };
-        let began_micros = self.context.clock.micros();
+        let began_micros = self.context.clock().micros();
         let items = plan.items.iter().map(Item::request).collect();
         let waits = (plan.wait_ms, Duration::from_millis(READ_PATIENCE_MS));
         // Boxed, so that its memory is free during the pause before it and the decoding after it.
@@ -260,7 +258,7 @@ impl Reader {
 
         // A leader that shuts down does not hold a long poll.
         let pause = Duration::from_millis(READ_PAUSE_MS.into());
-        let elapsed = Duration::from_micros(self.context.clock.micros() - began_micros);
+        let elapsed = Duration::from_micros(self.context.clock().micros() - began_micros);
         if sources.is_empty() && plan.wait_ms > 0 && elapsed < pause {
             sleep(pause).await;
         }
@@ -282,11 +280,11 @@ impl Reader {
             batch_bytes += source.batches.iter().map(|batch| batch.len()).sum::<usize>();
             batch_bytes <= PLAIN_AT_ONCE_BYTES
                 && source.records.is_none()
-                && plain::is_quick(source.batches.make_contiguous())
+                && is_quick_to_decode(source.batches.make_contiguous())
         });
 
         let message_bytes = self.message_bytes;
-        let clock = self.context.clock;
+        let clock = self.context.clock();
         let work = move || {
             // Other batches may have been decompressed while this waited for a thread.
             if !buffer.held.fits() {
@@ -310,7 +308,7 @@ impl Reader {
 impl Item {
     fn request(&self) -> v1::FetchItem {
         v1::FetchItem {
-            topic: Some(locate::identified(self.partition.topic)),
+            topic: Some(topic_ref_by_id(self.partition.topic)),
             partition: Some(self.partition.partition),
             offset: self.from,
             leader_epoch: None,

@@ -19,6 +19,8 @@
 //! * A partition is released only when all its records are acknowledged and committed.
 //! * What has been read but not sent is a cache, which may be dropped at any time.
 
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
 mod decode;
 mod delivery;
 mod job;
@@ -36,19 +38,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::budget::Progress;
+use caudal_broker_api::errors::{Refusal, invalid, partition_error};
+use caudal_broker_api::extension::Privileged;
+use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::v1::{self, PartitionError};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Streaming;
 
-pub(crate) use self::memory::ConsumeMemory;
+use self::memory::ConsumeMemory;
 use self::options::Options;
 use self::session::Session;
-use crate::access::ClientConnection;
-use crate::access::headers::ForwardHeaders;
-use crate::budget::Progress;
-use crate::errors::{Refusal, invalid, partition_error};
-use crate::{Boxed, RequestContext};
 
 /// A client's call.
 pub struct ConsumeCall {
@@ -61,32 +63,34 @@ pub struct ConsumeCall {
     pub user_agent: String,
 }
 
-impl RequestContext {
-    /// Serves a stream until it ends. Run it in a task of its own: it must commit and leave even if the client has gone.
-    ///
-    /// # Errors
-    /// Why the stream has ended. The client should open another one if the error is `retriable`.
-    pub fn consume(self, mut call: ConsumeCall) -> Boxed<'static, Result<(), PartitionError>> {
-        Box::pin(async move {
-            // The client's deadline and routing headers do not apply to the calls that are made for it.
-            let context = RequestContext {
-                connections: self.areas.consume.connections_of(self.shard),
-                forwarding: ForwardHeaders::default(),
-                ..self
-            };
-            let open = first_message(&context, &mut call).await?;
+/// Gives the memory for streams to all handles of a broker. Call it before any of them is used.
+pub fn install(context: &RequestContext) {
+    let context = Privileged::new(context.clone());
+    context.extensions().consume.get_or_init(|| {
+        let memory = ConsumeMemory::new(context.client_budgets());
+        context.report_usage(memory.usage());
+        Box::new(memory)
+    });
+}
 
-            if context.life.is_draining() || call.connection.is_closing() {
-                context.close_when_idle(&call.connection);
-                return Err(problems::broker_leaves());
-            }
-            let options = Options::new(&context, open, &call.user_agent).await;
-            let options = options.map_err(|refusal| partition_error(&refusal))?;
-            let session =
-                Session::new(context, options, call).map_err(|refusal| partition_error(&refusal))?;
-            session.run().await
-        })
-    }
+/// Serves a stream until it ends. Run it in a task of its own: it must commit and leave even if the client has gone.
+///
+/// # Errors
+/// Why the stream has ended. The client should open another one if the error is `retriable`.
+pub fn serve(context: RequestContext, mut call: ConsumeCall) -> Boxed<'static, Result<(), PartitionError>> {
+    Box::pin(async move {
+        let context = Privileged::for_stream(context);
+        let open = first_message(&context, &mut call).await?;
+
+        if context.life().is_draining() || call.connection.is_closing() {
+            context.close_when_idle(&call.connection);
+            return Err(problems::broker_leaves());
+        }
+        let options = Options::new(&context, open, &call.user_agent).await;
+        let options = options.map_err(|refusal| partition_error(&refusal))?;
+        let session = Session::new(context, options, call).map_err(|refusal| partition_error(&refusal))?;
+        session.run().await
+    })
 }
 
 async fn first_message(

@@ -95,4 +95,4 @@ pub(super) const READ_PAUSE_MS: u32 = 50;
 pub(super) const DOUBLINGS_MAX: u32 = 4;
 
 /// How long a read may take in addition to its long poll: longer than a leader waits for a repair.
-pub(super) const READ_PATIENCE_MS: u64 = crate::limits::REPAIR_WAIT_MS + 2_000;
+pub(super) const READ_PATIENCE_MS: u64 = caudal_broker_api::limits::REPAIR_WAIT_MS + 2_000;

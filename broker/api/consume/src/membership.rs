@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::extension::{LEAVES, Privileged, topic_partitions, topic_ref_by_id};
+use caudal_broker_api::limits::{GROUP_OFFSETS_PER_REQUEST_MAX, GROUP_REBALANCE_MS, ITEMS_PER_REQUEST_MAX};
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_proto::v1::{self, PartitionError, Reason};
 use tokio::time::timeout;
@@ -18,10 +21,6 @@ use super::limits::{
 use super::options::{Options, Start};
 use super::positions::{Assigned, Positions};
 use super::problems;
-use crate::RequestContext;
-use crate::groups::heartbeat::LEAVES;
-use crate::limits::{GROUP_OFFSETS_PER_REQUEST_MAX, GROUP_REBALANCE_MS, ITEMS_PER_REQUEST_MAX};
-use crate::topics::{locate, messages};
 
 const RETRY_PAUSE: Duration = Duration::from_micros(RETRY_MICROS);
 
@@ -37,7 +36,7 @@ pub(super) enum Event {
 }
 
 pub(super) struct Membership {
-    context: RequestContext,
+    context: Privileged,
     options: Arc<Options>,
     member_id: String,
     /// 0 until it has joined.
@@ -58,7 +57,7 @@ pub(super) struct Membership {
 }
 
 impl Membership {
-    pub(super) fn new(context: RequestContext, options: Arc<Options>) -> Membership {
+    pub(super) fn new(context: Privileged, options: Arc<Options>) -> Membership {
         // As in Kafka, the id begins with the client's name.
         let name: String = options.client_id.chars().take_while(|it| !it.is_whitespace()).collect();
         let random = uuid::Uuid::new_v4().as_u64_pair().1;
@@ -66,7 +65,7 @@ impl Membership {
             member_id: format!("{}-{random:016x}", if name.is_empty() { "consumer" } else { &name }),
             epoch: 0,
             is_lost: false,
-            heard_micros: context.clock.micros(),
+            heard_micros: context.clock().micros(),
             last_error: None,
             heartbeat: None,
             starts: None,
@@ -138,7 +137,7 @@ impl Membership {
             request.rebalance_timeout_ms = GROUP_REBALANCE_MS.end().cast_signed();
         } else {
             let owned: Vec<_> = positions.iter().map(|(id, _)| id).collect();
-            let topics = messages::partitions(&self.context.views, &owned);
+            let topics = topic_partitions(self.context.views(), &owned);
             request.topic_partitions = Some(v1::OwnedPartitions { topics });
             request.polled_ms_ago = Some(stalled_micros / 1000);
             request.max_wait_ms = SESSION_MS;
@@ -146,7 +145,7 @@ impl Membership {
 
         let context = self.context.clone();
         self.heartbeat = Some(Job::spawn(self.heartbeat_pause, async move {
-            let sent_micros = context.clock.micros();
+            let sent_micros = context.clock().micros();
             Event::Heartbeat(
                 sent_micros,
                 context.relay_heartbeat(request).await.map_err(|failed| failed.error()),
@@ -189,7 +188,7 @@ impl Membership {
         }
 
         let message = |(id, offset): &(PartitionId, i64)| v1::OffsetToCommit {
-            topic_id: locate::topic_id(id.topic),
+            topic_id: topic_id_bytes(id.topic),
             partition: id.partition,
             offset: *offset,
             ..Default::default()
@@ -213,7 +212,7 @@ impl Membership {
     pub(super) fn handle(&mut self, event: Event, positions: &mut Positions) -> Result<(), PartitionError> {
         match event {
             Event::Heartbeat(sent_micros, Ok(response)) => {
-                let since_micros = self.context.clock.micros() - sent_micros;
+                let since_micros = self.context.clock().micros() - sent_micros;
                 let is_same = response.member_epoch == self.epoch;
                 let pause_micros =
                     if is_same { HEARTBEAT_PAUSE_MICROS.saturating_sub(since_micros) } else { 0 };
@@ -331,9 +330,9 @@ fn assigned(topics: Vec<v1::AssignedTopic>) -> BTreeMap<PartitionId, Assigned> {
 }
 
 /// Leaves out the partitions whose leaders do not respond.
-async fn find_starts(broker: RequestContext, wanted: Vec<(PartitionId, Start)>) -> Event {
+async fn find_starts(broker: Privileged, wanted: Vec<(PartitionId, Start)>) -> Event {
     let item = |(id, _): &(PartitionId, Start)| v1::ListOffsetsItem {
-        topic: Some(locate::identified(id.topic)),
+        topic: Some(topic_ref_by_id(id.topic)),
         partition: Some(id.partition),
         at: Some(v1::list_offsets_item::At::Anchor(v1::OffsetAnchor::End.into())),
     };

@@ -7,19 +7,15 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use caudal_broker_base::ids::ShardId;
+use caudal_broker_api::budget::{Charge, SharedBudget, Usage};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::extension::{ByClient, ClientBudgets, Privileged};
+use caudal_broker_api::limits::OPEN_REQUEST_BYTES;
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::net::tls::Tls;
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_proto::name::GroupName;
 
 use super::limits::{GROUP_BYTES_MIN, SCARCE_GROUP_BYTES};
-use crate::budget::by_client::ByClient;
-use crate::budget::clients::Clients;
-use crate::budget::{Charge, SharedBudget, Usage};
-use crate::errors::Refusal;
-use crate::limits::OPEN_REQUEST_BYTES;
-use crate::remote::Connections;
 
 const RECORDS: SharedBudget = SharedBudget {
     name: "consume_record_bytes",
@@ -34,12 +30,10 @@ const STREAMS: SharedBudget = SharedBudget {
 
 /// What a broker keeps for all streams.
 pub(crate) struct ConsumeMemory {
-    clients: Arc<Clients>,
+    clients: ClientBudgets,
     broker: Arc<Holder>,
     users: ByClient<Holder, UserId>,
     groups: ByClient<Holder, GroupName>,
-    /// One for each shard. Streams cancel many long polls, which must not disturb relayed writes.
-    connections: Vec<Arc<Connections>>,
 }
 
 /// What a group, a user or the broker holds.
@@ -63,7 +57,7 @@ impl Holder {
 }
 
 impl ConsumeMemory {
-    pub(crate) fn new(clients: Arc<Clients>, tls: &Arc<Tls>, shards: usize) -> ConsumeMemory {
+    pub(crate) fn new(clients: ClientBudgets) -> ConsumeMemory {
         // A quarter of the memory for open requests stays free for other calls.
         let broker = Holder::new(clients.responses.limit(), clients.streams.limit() / 4 * 3);
         ConsumeMemory {
@@ -71,7 +65,6 @@ impl ConsumeMemory {
             broker: Arc::new(broker),
             users: ByClient::default(),
             groups: ByClient::default(),
-            connections: (0..shards).map(|_| Connections::new(tls)).collect(),
         }
     }
 
@@ -83,8 +76,10 @@ impl ConsumeMemory {
         move || vec![usage(RECORDS, &broker.records), usage(STREAMS, &broker.streams)]
     }
 
-    pub(super) fn connections_of(&self, shard: ShardId) -> Arc<Connections> {
-        Arc::clone(&self.connections[shard.0 as usize])
+    /// What [`crate::install`] has given to the broker.
+    pub(super) fn of(context: &Privileged) -> &ConsumeMemory {
+        let installed = context.extensions().consume.get().and_then(|memory| memory.downcast_ref());
+        installed.expect("invariant: the server has installed the memory for streams")
     }
 
     /// Admits a stream whose state takes `bytes` more than any open request.
@@ -217,16 +212,20 @@ impl Drop for Held {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_api::budget::{Share, Sizes, Sizing};
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::budget::Sizing;
 
     const MIB: usize = 1 << 20;
 
     /// 64 MiB for records, and as much for open requests.
     fn memory() -> ConsumeMemory {
-        ConsumeMemory::new(Arc::new(Clients::new(Sizing::new(1 << 30, 2, 2))), &Arc::default(), 1)
+        let sizing = Sizing::new(1 << 30, 2, 2);
+        ConsumeMemory::new(ClientBudgets {
+            responses: Arc::new(Outstanding::new(Sizes::new(sizing).responses.broker)),
+            streams: Arc::new(Outstanding::new(sizing.bytes(Share::STREAMS))),
+        })
     }
 
     fn open(

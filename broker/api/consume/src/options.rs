@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{Refusal, check_count, invalid};
+use caudal_broker_api::groups::group_name;
+use caudal_broker_api::limits::{CATALOG_WAIT_MS, CLIENT_NAME_CHARS_MAX, TOPICS_PER_REQUEST_MAX};
+use caudal_broker_api::topics::topic_ref;
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
@@ -10,11 +15,6 @@ use caudal_proto::v1;
 use super::limits::{
     ACK_TIMEOUT_MS, ACK_TIMEOUT_MS_DEFAULT, FIXED_WINDOW_MAX, MESSAGE_BYTES_DEFAULT, MESSAGE_BYTES_MIN,
 };
-use crate::RequestContext;
-use crate::errors::{Refusal, check_count, invalid};
-use crate::groups::group_name;
-use crate::limits::{CATALOG_WAIT_MS, CLIENT_NAME_CHARS_MAX, TOPICS_PER_REQUEST_MAX};
-use crate::topics::topic_ref;
 
 pub(super) struct Options {
     pub group: GroupName,

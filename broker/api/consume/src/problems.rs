@@ -2,13 +2,13 @@
 //!
 //! An error is `retriable` exactly if the client should open another stream.
 
+use caudal_broker_api::access::Allowed;
+use caudal_broker_api::errors::{Failed, Refusal, invalid, partition_error};
 use caudal_proto::v1::{self, PartitionError, Reason};
 use tonic::Status;
 
 use super::decode::Problem;
 use super::options::Options;
-use crate::access::Allowed;
-use crate::errors::{Failed, Refusal, invalid, partition_error};
 
 /// The next offset of a partition.
 pub(super) struct Place<'a> {

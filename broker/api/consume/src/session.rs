@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use caudal_broker_api::errors::{Refusal, invalid, partition_error};
+use caudal_broker_api::extension::Privileged;
 use caudal_broker_runtime::clock::alarm::Alarm;
 use caudal_proto::v1::consume_request::Message;
 use caudal_proto::v1::{self, PartitionError};
@@ -16,16 +18,15 @@ use super::limits::{
     ACKS_PER_STEP, CONSUME_DRAIN_MS, SCARCE_WAIT_MICROS, SMALL_BYTES, TICK_MICROS, WITHDRAWN_STREAM_MICROS,
 };
 use super::membership::{Event, Membership};
+use super::memory::ConsumeMemory;
 use super::options::Options;
 use super::problems::{self, Place};
 use super::window::Window;
-use crate::RequestContext;
-use crate::errors::{Refusal, invalid, partition_error};
 
 const DRAIN_MICROS: u64 = CONSUME_DRAIN_MS * 1000;
 
 pub(super) struct Session {
-    context: RequestContext,
+    context: Privileged,
     options: Arc<Options>,
     call: ConsumeCall,
     membership: Membership,
@@ -52,30 +53,29 @@ struct Ending {
 impl Session {
     /// # Errors
     /// `Throttled`: there is no memory for another stream.
-    pub(super) fn new(
-        context: RequestContext,
-        options: Options,
-        call: ConsumeCall,
-    ) -> Result<Session, Refusal> {
-        let user = context.caller.login().map(|login| login.user);
+    pub(super) fn new(context: Privileged, options: Options, call: ConsumeCall) -> Result<Session, Refusal> {
+        let user = context.user_id();
         let name_bytes: usize =
             options.topics.iter().map(|topic| 2 * size_of::<String>() + topic.len()).sum();
-        let account =
-            context.areas.consume.open(&options.group, user, Window::memory(options.window) + name_bytes)?;
+        let account = ConsumeMemory::of(&context).open(
+            &options.group,
+            user,
+            Window::memory(options.window) + name_bytes,
+        )?;
 
-        let now_micros = context.clock.micros();
+        let now_micros = context.clock().micros();
         let reader = Reader { context: context.clone(), account, message_bytes: options.message_bytes };
         let options = Arc::new(options);
         Ok(Session {
             membership: Membership::new(context.clone(), Arc::clone(&options)),
             delivery: Delivery::new(reader, Arc::clone(&options)),
-            draining: context.life.watch_draining(),
+            draining: context.life().watch_draining(),
             is_reading: true,
             ending: None,
             tick_micros: now_micros + TICK_MICROS,
             sent_micros: 0,
             redirect_micros: context
-                .views
+                .views()
                 .redirects_clients()
                 .then_some(now_micros + WITHDRAWN_STREAM_MICROS),
             context,
@@ -85,9 +85,9 @@ impl Session {
     }
 
     pub(super) async fn run(mut self) -> Result<(), PartitionError> {
-        let mut alarm = Alarm::new(self.context.clock);
+        let mut alarm = Alarm::new(self.context.clock());
         loop {
-            let now_micros = self.context.clock.micros();
+            let now_micros = self.context.clock().micros();
             self.maintain(now_micros);
             if self.send(now_micros) > SMALL_BYTES {
                 self.context.end_step().await;
@@ -122,7 +122,7 @@ impl Session {
 
     /// Begins the calls that the last events have made necessary.
     fn maintain(&mut self, now_micros: u64) {
-        if self.context.life.is_draining() {
+        if self.context.life().is_draining() {
             self.end(Err(problems::broker_leaves()), DRAIN_MICROS);
         }
         if self.delivery.positions.take_change() {
@@ -195,7 +195,7 @@ impl Session {
         let outcome = match request.map(|request| request.map(|request| request.message)) {
             Ok(Some(Some(Message::Done(sequence)))) if sequence <= last => {
                 let Delivery { window, positions, .. } = &mut self.delivery;
-                let now_micros = self.context.clock.micros();
+                let now_micros = self.context.clock().micros();
                 return window
                     .acknowledge(sequence, now_micros, |it| positions.acknowledge(it.partition, it.offset));
             }
@@ -235,7 +235,7 @@ impl Session {
     }
 
     fn tick(&mut self) {
-        let now_micros = self.context.clock.micros();
+        let now_micros = self.context.clock().micros();
         if now_micros < self.tick_micros {
             return;
         }
@@ -286,7 +286,7 @@ impl Session {
 
     /// The second check spares clients a brief fault.
     fn check_redirect(&mut self, now_micros: u64) -> Result<(), PartitionError> {
-        if !self.context.views.redirects_clients() {
+        if !self.context.views().redirects_clients() {
             self.redirect_micros = None;
             return Ok(());
         }
@@ -296,7 +296,7 @@ impl Session {
 
     /// Stops sending, and waits at most `wait_micros` for acknowledgements. The first error is the one that is reported.
     fn end(&mut self, outcome: Result<(), PartitionError>, wait_micros: u64) {
-        let until_micros = self.context.clock.micros().saturating_add(wait_micros);
+        let until_micros = self.context.clock().micros().saturating_add(wait_micros);
         let ending = self.ending.get_or_insert(Ending { outcome: Ok(()), until_micros });
         ending.until_micros = ending.until_micros.min(until_micros);
         if ending.outcome.is_ok() {
@@ -318,7 +318,7 @@ impl Session {
 
         let outcome = ending.outcome.and(finished);
         if outcome.as_ref().is_err_and(|error| error.retriable)
-            && (self.context.life.is_draining() || self.context.views.redirects_clients())
+            && (self.context.life().is_draining() || self.context.views().redirects_clients())
         {
             self.context.close_when_idle(&self.call.connection);
         }

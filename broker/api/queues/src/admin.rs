@@ -1,8 +1,12 @@
-//! Creates, alters and deletes single queues. `delays/` and `admin/queues.rs` combine these calls for a queue with a timer.
+//! Creates, alters and deletes single queues. `delays/` and `lifecycle.rs` combine these calls for a queue with a timer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::{Failed, check_count, invalid, shown};
+use caudal_broker_api::topics::topic_ref;
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::settings::{check_key, keys};
@@ -14,10 +18,7 @@ use caudal_proto::v1::{self, Reason};
 use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
 use super::owner::{PARKED_OWNER, keep_blocked, sets_destination};
-use crate::access::Needs;
-use crate::errors::{Failed, check_count, invalid, shown};
-use crate::topics::locate::named;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 /// A new definition, on the basis of the revision in it.
 struct Change<'a> {
@@ -48,7 +49,7 @@ pub(super) fn has_expected_annotations(definition: &Definition, request: &v1::Al
     request.expected_annotations.iter().all(|(key, expected)| value_of(key) == expected)
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Checks the settings and the permissions for a new queue whose topics need not exist yet. The topics of the result have no ids.
     pub(super) fn plan_queue(&self, request: &v1::CreateQueueRequest) -> Result<Definition, Refusal> {
         self.on_queue(Operation::AlterConfigs, &request.queue)?;
@@ -61,19 +62,19 @@ impl RequestContext {
             ..Definition::default()
         };
         for topic in &request.topics {
-            self.check(Right::topic(Operation::Read, topic))?;
+            self.api.check(Right::topic(Operation::Read, topic))?;
             definition.topics.push(state::Topic { name: topic.clone(), ..Default::default() });
         }
         definition.rules = definition.resolve()?;
 
         if !definition.rules.dead_letter_topic.is_empty() {
-            self.check(Right::topic(Operation::Write, &definition.rules.dead_letter_topic))?;
+            self.api.check(Right::topic(Operation::Write, &definition.rules.dead_letter_topic))?;
         }
         if let Some(target) = definition.forward_to() {
             let waiting = waiting_topic(&request.queue);
-            self.check(Right::topic(Operation::Write, target))?;
-            self.check(Right::topic(Operation::Write, &waiting))?;
-            self.check(Right::topic(Operation::Delete, &waiting))?;
+            self.api.check(Right::topic(Operation::Write, target))?;
+            self.api.check(Right::topic(Operation::Write, &waiting))?;
+            self.api.check(Right::topic(Operation::Delete, &waiting))?;
         }
         Ok(definition)
     }
@@ -127,7 +128,7 @@ impl RequestContext {
             }
             for topic in remove_topics {
                 self.on_queue(Operation::Delete, name)?;
-                self.check(Right::topic(Operation::Read, topic))?;
+                self.api.check(Right::topic(Operation::Read, topic))?;
             }
             reset.iter().try_for_each(|key| check_key(key))?;
             let added: Vec<_> =
@@ -236,16 +237,16 @@ impl RequestContext {
     async fn definition_or_new(&self, name: &str, share_group: bool) -> Result<Definition, Failed> {
         Ok(self.find_queue(name).await?.unwrap_or_else(|| Definition {
             share_group,
-            owner: self.caller.header(),
-            created_ms: self.clock.now().wall_ms,
+            owner: self.api.stored_caller(),
+            created_ms: self.now().wall_ms,
             ..Definition::default()
         }))
     }
 
     async fn readable_topics(&self, names: &[String]) -> Result<Vec<Result<Arc<Topic>, Refusal>>, Refusal> {
         check_count("topics", names.len(), PARTITIONS_MAX)?;
-        let topics: Vec<_> = names.iter().map(|name| named(name)).collect();
-        Ok(self.needing(Needs::Topic(Operation::Read)).wait_for_topics(&topics, PATIENCE).await)
+        let topics: Vec<_> = names.iter().map(|name| topic_ref(name)).collect();
+        Ok(self.api.needing(Needs::Topic(Operation::Read)).wait_for_topics(&topics, PATIENCE).await)
     }
 
     /// `None` if somebody else has changed or created the queue meanwhile.
@@ -317,8 +318,8 @@ impl RequestContext {
         if target.is_empty() {
             return Ok(());
         }
-        let writer = self.needing(Needs::Topic(Operation::Write));
-        match writer.wait_for_topics(&[named(target)], PATIENCE).await.remove(0) {
+        let writer = self.api.needing(Needs::Topic(Operation::Write));
+        match writer.wait_for_topics(&[topic_ref(target)], PATIENCE).await.remove(0) {
             Err(Refusal::UnknownTopic { .. }) if !has_new_target => Ok(()),
             Ok(topic) if has_new_target && topic.config.validation.is_enabled() => {
                 Err(definition.invalid(keys::DEAD_LETTER_TOPIC, super::dead_letter_validation::CONFLICT))
@@ -336,10 +337,12 @@ impl RequestContext {
         what: String,
     ) -> Result<Response, Failed> {
         let request = Request { revision, nonce: nonce(), ..Request::new(name, action) };
-        self.audited(|context| async move {
-            let response = context.at_coordinator(request).await;
-            Ok((response.as_ref().is_ok_and(|response| !response.outdated).then_some(what), response))
-        })
-        .await?
+        let context = self.clone();
+        self.api
+            .audited(async move {
+                let response = context.at_coordinator(request).await;
+                Ok((response.as_ref().is_ok_and(|response| !response.outdated).then_some(what), response))
+            })
+            .await?
     }
 }

@@ -15,7 +15,7 @@ use super::limits::{
     BACKLOG_RECORDS_MAX, BACKLOG_RECORDS_SHARED, CHUNK_BYTES, FINISHED_SPANS_MAX, UNREADABLE_MS,
 };
 use super::scanner::Scanner;
-use crate::RequestContext;
+use crate::QueueContext;
 
 const TOO_MANY_SPANS: &str = "too many ranges of records were finished out of order";
 const TOO_MANY_RECORDS: &str = "too many records wait behind earlier ones of their keys";
@@ -44,7 +44,7 @@ impl QueueBacklogs {
 
 /// The work for one request that returns statuses.
 pub(super) struct Resolver<'a> {
-    context: &'a RequestContext,
+    context: &'a QueueContext,
     known: BTreeMap<String, Arc<QueueBacklogs>>,
     deadline_ms: u64,
     spans_max: usize,
@@ -52,14 +52,14 @@ pub(super) struct Resolver<'a> {
 
 impl<'a> Resolver<'a> {
     /// Called before the request is made, so that the known backlogs are not newer than its statuses.
-    pub(super) fn new(context: &'a RequestContext, request: &Request) -> Option<Self> {
+    pub(super) fn new(context: &'a QueueContext, request: &Request) -> Option<Self> {
         let (reading_ms, spans_max) = match request.action {
             Some(Action::List(_)) if request.selection.is_none() => (BACKLOG_LIST_MS, 0),
             Some(Action::Describe(false)) => (BACKLOG_DESCRIBE_MS, 0),
             Some(Action::Describe(true)) => (BACKLOG_POSITION_MS, FINISHED_SPANS_MAX),
             _ => return None,
         };
-        let (mut known, now_ms) = (context.areas.queues.backlogs.0.lock(), context.clock.now().mono_ms);
+        let (mut known, now_ms) = (context.memory.backlogs.0.lock(), context.now().mono_ms);
         known.retain(|_, queue| now_ms < queue.updated_ms + BACKLOG_KEPT_MS);
         Some(Resolver { context, known: known.clone(), deadline_ms: now_ms + reading_ms, spans_max })
     }
@@ -80,7 +80,7 @@ impl<'a> Resolver<'a> {
         }
         status.inexact = inexact.unwrap_or_default().to_owned();
         if !partitions.is_empty() {
-            let (revision, updated_ms) = (status.definition.revision, self.context.clock.now().mono_ms);
+            let (revision, updated_ms) = (status.definition.revision, self.context.now().mono_ms);
             let queue = QueueBacklogs {
                 revision,
                 mark: status.mark,
@@ -88,7 +88,7 @@ impl<'a> Resolver<'a> {
                 updated_ms,
                 partitions,
             };
-            self.context.areas.queues.backlogs.0.lock().insert(status.name.clone(), Arc::new(queue));
+            self.context.memory.backlogs.0.lock().insert(status.name.clone(), Arc::new(queue));
         }
     }
 
@@ -136,7 +136,7 @@ impl<'a> Resolver<'a> {
             if backlog.records() >= records_max {
                 return Err(TOO_MANY_RECORDS);
             }
-            let left_ms = self.deadline_ms.checked_sub(self.context.clock.now().mono_ms).ok_or(NOT_READ)?;
+            let left_ms = self.deadline_ms.checked_sub(self.context.now().mono_ms).ok_or(NOT_READ)?;
             let reads = [Read { partition, from, bytes: CHUNK_BYTES }];
             let found = timeout(Duration::from_millis(left_ms), self.context.chunks(rules, &reads)).await;
             match found.ok().and_then(|mut found| found.pop()?.ok()?) {

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_api::budget::{Share, Sizing};
+use caudal_broker_api::limits::INFLATE_BYTES_MAX;
+use caudal_broker_api::records::skip_accepted_loss;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::Partition;
 use caudal_proto::batch::{Codec, Header, Indexed, IndexedRecord};
@@ -12,10 +15,7 @@ use parking_lot::Mutex;
 
 use super::limits::{CACHE_BYTES_MAX, CACHE_MS, CHUNK_BYTES, INDEX_AT_ONCE_BYTES, READ_BYTES, READ_WAIT};
 use super::positions::topic_of;
-use crate::RequestContext;
-use crate::budget::{Share, Sizing};
-use crate::limits::INFLATE_BYTES_MAX;
-use crate::records::skip_accepted_loss;
+use crate::QueueContext;
 
 /// Everything that a ready leader had at the offsets from the one that was read up to `to`. Only that proves a record's absence.
 #[derive(Debug, Default)]
@@ -123,10 +123,10 @@ impl Read {
 /// `None` if there are no records yet, or the response was full. The error is a message for users.
 pub(super) type Found = Result<Option<Arc<Chunk>>, String>;
 
-impl RequestContext {
+impl QueueContext {
     /// The result of a read, if it needs no fetch.
     pub(super) fn known_chunk(&self, uncommitted: bool, read: &Read) -> Option<Arc<Chunk>> {
-        self.removed(read).map(Arc::new).or_else(|| self.areas.queues.chunks.get(read.key(uncommitted)))
+        self.removed(read).map(Arc::new).or_else(|| self.memory.chunks.get(read.key(uncommitted)))
     }
 
     /// Makes one attempt at each read, and caches the results. With `wait_ms`, it waits for the first records.
@@ -145,7 +145,7 @@ impl RequestContext {
         };
         let items = reads.iter().map(item).collect();
         let isolation = if uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
-        let results = self.fetch_once(items, isolation, READ_BYTES, (wait_ms, READ_WAIT));
+        let results = self.api.fetch_once(items, isolation, READ_BYTES, (wait_ms, READ_WAIT));
         let (mut all, mut bytes) = (BTreeMap::new(), 0);
         for (at, result) in Box::pin(results).await {
             let (read, log_start) = (reads[at], result.log_start);
@@ -155,7 +155,7 @@ impl RequestContext {
                 let from =
                     chunk.batches.first().map_or(read.from, |it| it.first.max(log_start).min(read.from));
                 let key = (uncommitted, read.partition, from);
-                self.areas.queues.chunks.insert(key, Arc::clone(chunk), self.clock.now().mono_ms);
+                self.memory.chunks.insert(key, Arc::clone(chunk), self.now().mono_ms);
                 bytes += chunk.bytes;
             }
             all.insert(read.key(uncommitted), found);
@@ -168,10 +168,15 @@ impl RequestContext {
 
     /// What this broker knows to be deleted without asking the leader.
     fn removed(&self, read: &Read) -> Option<Chunk> {
-        let to = match self.is_deleted(read.partition.topic.into()) {
+        let to = match self.api.is_deleted(read.partition.topic.into()) {
             true => i64::MAX,
             false => {
-                self.views.partition(read.partition.into()).filter(|view| view.state().ready)?.log_start().0
+                self.api
+                    .views()
+                    .partition(read.partition.into())
+                    .filter(|view| view.state().ready)?
+                    .log_start()
+                    .0
             }
         };
         (read.from < to).then(|| Chunk { to, removed: true, ..Chunk::default() })
@@ -193,7 +198,7 @@ impl RequestContext {
                 Chunk::index(&batches, READ_BYTES)
             }
             _ => {
-                let indexed = self.offload(move || Chunk::index(&batches, READ_BYTES)).await;
+                let indexed = self.api.offload(move || Chunk::index(&batches, READ_BYTES)).await;
                 indexed.map_err(|refusal: Refusal| refusal.to_string())?
             }
         };
@@ -203,14 +208,16 @@ impl RequestContext {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_api::errors::partition_error;
     use caudal_broker_base::ids::Offset;
 
     use super::*;
-    use crate::errors::partition_error;
 
     #[tokio::test]
     async fn a_leader_that_lacks_a_record_does_not_prove_it_gone() {
-        let context = crate::server::detached().unwrap();
+        let context = caudal_broker_api::server::detached().unwrap();
+        crate::server::install(&context);
+        let context = QueueContext::new(&context);
         let (log_start, high_watermark) = (Offset(5), Offset(8));
         let failed = |refusal| v1::FetchResult {
             log_start: 5,

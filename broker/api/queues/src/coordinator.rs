@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, invalid, mismatched_reply};
+use caudal_broker_api::extension::decode_response;
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
@@ -15,9 +18,7 @@ use prost::Message;
 
 use super::backlogs::Resolver;
 use super::limits::{COORDINATOR_WAIT, DEFINITIONS_MAX, PATIENCE};
-use crate::errors::{Failed, invalid, mismatched_reply};
-use crate::remote::{Policy, Repeat, decode};
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 /// The definitions that this broker has last seen. A request names the revision, so an old one does no harm.
 #[derive(Default)]
@@ -45,12 +46,12 @@ pub(super) fn nonce() -> u64 {
 
 /// Sends a request if it is dropped, which happens when a client goes away while it waits.
 pub(super) struct Cleanup<'a> {
-    context: &'a RequestContext,
+    context: &'a QueueContext,
     request: Option<Request>,
 }
 
 impl<'a> Cleanup<'a> {
-    pub(super) fn new(context: &'a RequestContext, queue: &str, nonce: u64, action: Action) -> Cleanup<'a> {
+    pub(super) fn new(context: &'a QueueContext, queue: &str, nonce: u64, action: Action) -> Cleanup<'a> {
         Cleanup { context, request: Some(Request { nonce, ..Request::new(queue, action) }) }
     }
 
@@ -69,7 +70,7 @@ impl Drop for Cleanup<'_> {
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// The current definition of a queue.
     pub(super) async fn definition(&self, name: &str) -> Result<Definition, Failed> {
         let response = self.at_coordinator(Request::new(name, Action::Get(()))).await?;
@@ -87,14 +88,14 @@ impl RequestContext {
     /// Makes a request as the broker, and repeats it through elections. Every request to a coordinator can be repeated.
     pub(super) async fn at_coordinator(&self, request: Request) -> Result<Response, Failed> {
         if self.home(&request).is_err() {
-            self.wait_for_catalog(&|| self.home(&request).is_ok()).await;
+            self.api.wait_for_catalog(&|| self.home(&request).is_ok()).await;
         }
         let (context, home) = (self.for_queues(), self.home(&request)?);
-        let policy = Policy::new(Repeat::OnNewLeader, COORDINATOR_WAIT, PATIENCE);
+        let attempt = |leader| context.attempt(leader, &request);
         tokio::select! {
             biased;
-            response = context.at_leader(home, policy, |leader| context.attempt(leader, &request)) => response,
-            () = self.stopping(), if is_lease(&request) => Err(Refusal::ShuttingDown.into()),
+            response = context.api.repeat_at_leader(home, COORDINATOR_WAIT, PATIENCE, attempt) => response,
+            () = self.api.stopping(), if is_lease(&request) => Err(Refusal::ShuttingDown.into()),
         }
     }
 
@@ -103,13 +104,18 @@ impl RequestContext {
             Some(Action::List(partition) | Action::ListDead(partition)) => {
                 Ok(PartitionId { topic: TopicId::GROUPS, partition })
             }
-            _ => self.views.catalog().coordinator_partition(&request.queue).ok_or(Refusal::LeaderNotReady),
+            _ => self
+                .api
+                .views()
+                .catalog()
+                .coordinator_partition(&request.queue)
+                .ok_or(Refusal::LeaderNotReady),
         }
     }
 
     /// The broker that coordinates a queue, if it is known.
     pub(super) fn queue_coordinator(&self, name: &str) -> Option<NodeId> {
-        self.views.leader(self.views.catalog().coordinator_partition(name)?).0
+        self.api.views().leader(self.api.views().catalog().coordinator_partition(name)?).0
     }
 
     async fn attempt(&self, leader: Option<NodeId>, request: &Request) -> Result<Response, Failed> {
@@ -117,9 +123,10 @@ impl RequestContext {
             None => self.coordinate_here(request.clone()).await.map_err(Failed::Here),
             Some(leader) => {
                 let message = v1::CoordinatorMessage { payload: request.encode_to_vec().into() };
-                self.call_broker(leader, methods::COORDINATE_QUEUE, message)
+                self.api
+                    .call_broker(leader, methods::COORDINATE_QUEUE, message)
                     .await
-                    .and_then(|it| decode(it.payload))
+                    .and_then(|it| decode_response(it.payload))
             }
         };
         match response.as_ref().map_err(|failed| failed.error().reason()) {
@@ -142,7 +149,7 @@ impl RequestContext {
         message: v1::CoordinatorMessage,
     ) -> Boxed<'_, Result<v1::CoordinatorMessage, Refusal>> {
         Box::pin(async move {
-            self.check_broker()?;
+            self.api.check_broker()?;
             let request =
                 Request::decode(message.payload).map_err(|why| invalid("payload", why.to_string()))?;
             let context = self.for_queues();
@@ -157,31 +164,32 @@ impl RequestContext {
 
     /// For a handle of the broker itself.
     pub(crate) async fn coordinate_here(&self, mut request: Request) -> Result<Response, Refusal> {
-        let (allowed, home) = (self.check(Right::cluster(Operation::ClusterAction))?, self.home(&request)?);
-        if self.views.partition(home).is_none() {
+        let (allowed, home) =
+            (self.api.check(Right::cluster(Operation::ClusterAction))?, self.home(&request)?);
+        if self.api.views().partition(home).is_none() {
             return Err(Refusal::LeaderNotReady);
         }
         if is_lease(&request) {
-            self.areas.queues.feeders.keep_feeding(self, &request.queue);
+            self.memory.feeders.keep_feeding(self, &request.queue);
         }
         let resolver = Resolver::new(self, &request);
         // Before the commit, because the mover may see a rejection before this task does.
-        let replaced = self.areas.queues.reasons.take_from(&mut request);
+        let replaced = self.memory.reasons.take_from(&mut request);
         let mut response =
-            match self.shards.with(allowed).group(home, GroupRequest::Queue(Box::new(request))).await {
+            match self.api.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await {
                 Ok(GroupReply::Queue(response)) => response,
                 other => {
-                    self.areas.queues.reasons.undo_all(replaced);
+                    self.memory.reasons.undo_all(replaced);
                     return Err(other.err().unwrap_or_else(mismatched_reply));
                 }
             };
-        self.areas.queues.reasons.undo(replaced, &response.failures);
+        self.memory.reasons.undo(replaced, &response.failures);
         for status in &mut response.statuses {
-            self.areas.queues.feeders.report(status);
-            self.areas.queues.movers.report(status);
-            self.areas.queues.forwarders.report(status, self);
+            self.memory.feeders.report(status);
+            self.memory.movers.report(status);
+            self.memory.forwarders.report(status, self);
             status.early = self.early_records(&status.name, status.definition.created_ms);
-            self.areas.queues.subscriptions.report(status, self);
+            self.memory.subscriptions.report(status, self);
             if let Some(resolver) = &resolver {
                 Box::pin(resolver.resolve(status)).await;
             }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Partition, Rules, Status};
 use caudal_proto::redrive::{PROGRESS_ANNOTATION, Progress};
@@ -19,8 +20,7 @@ use super::describe::Logs;
 use super::limits::{CHUNK_BYTES, LETTER_INDEX_KEPT_MS, LETTER_INDEX_MAX, LETTER_INDEX_READING_MS};
 use super::positions::partitions_of;
 use super::redrive::progress_id;
-use crate::RequestContext;
-use crate::topics::topic_id_bytes;
+use crate::QueueContext;
 
 /// What this broker has read of dead letter topics.
 #[derive(Default)]
@@ -106,13 +106,13 @@ fn pending_offsets(position: (Partition, i64), logs: &Logs) -> Option<Range<i64>
     Some(position.1.max(log.log_start).min(log.high_watermark)..log.high_watermark)
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Where a redrive would continue in each partition, and its whole progress; `None` if there is no dead letter topic that
     /// the caller may describe.
     pub(super) fn redrive_positions(&self, status: &Status) -> Option<(Vec<(Partition, i64)>, Progress)> {
         let name = &status.definition.rules.dead_letter_topic;
-        let id = self.topic_id(name).filter(|_| self.may(Right::topic(Operation::Describe, name)))?;
-        let topic = self.views.topic_by_id(id)?;
+        let id = self.api.topic_id(name).filter(|_| self.api.may(Right::topic(Operation::Describe, name)))?;
+        let topic = self.api.views().topic_by_id(id)?;
         let annotation = status.definition.annotations.get(PROGRESS_ANNOTATION).map_or("", String::as_str);
         let progress = Progress::parse(progress_id(&topic_id_bytes(id)), annotation);
         let partitions = partitions_of(&[topic]).into_iter();
@@ -131,13 +131,13 @@ impl RequestContext {
             }
         }
 
-        let index = &self.areas.queues.letters;
+        let index = &self.memory.letters;
         let context = self.for_queues();
         // Another producer's open transaction must not hide the letters after it.
         let rules = Rules { read_uncommitted: true, ..Rules::default() };
-        let deadline_ms = self.clock.now().mono_ms + LETTER_INDEX_READING_MS;
+        let deadline_ms = self.now().mono_ms + LETTER_INDEX_READING_MS;
         loop {
-            let reads = index.next_reads(&wanted, self.clock.now().mono_ms);
+            let reads = index.next_reads(&wanted, self.now().mono_ms);
             if reads.is_empty() {
                 return;
             }
@@ -149,7 +149,7 @@ impl RequestContext {
                     has_progress = true;
                 }
             }
-            if !has_progress || self.clock.now().mono_ms >= deadline_ms {
+            if !has_progress || self.now().mono_ms >= deadline_ms {
                 return;
             }
         }
@@ -163,8 +163,7 @@ impl RequestContext {
         let mut unread = 0;
         for position in positions {
             let offsets = pending_offsets(position, logs)?;
-            let (known, unknown) =
-                self.areas.queues.letters.count(&status.name, position.0, &offsets, &progress);
+            let (known, unknown) = self.memory.letters.count(&status.name, position.0, &offsets, &progress);
             own += known;
             unread += unknown;
 

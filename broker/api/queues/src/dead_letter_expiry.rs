@@ -7,12 +7,13 @@ use caudal_display::time::show_time;
 use caudal_proto::v1;
 
 use super::describe::Logs;
-use crate::RequestContext;
+use crate::QueueContext;
 
-impl RequestContext {
+impl QueueContext {
     /// The limits of the dead letter topic by age and by size; `None` if retention does not apply to it.
     fn dead_letter_retention(&self, status: &Status) -> Option<(Option<i64>, Option<u64>)> {
-        let topic = self.views.topic_by_id(self.topic_id(&status.definition.rules.dead_letter_topic)?)?;
+        let topic =
+            self.api.views().topic_by_id(self.api.topic_id(&status.definition.rules.dead_letter_topic)?)?;
         topic.config.deletes.then_some((topic.config.retention_ms, topic.config.retention_bytes))
     }
 
@@ -34,7 +35,7 @@ impl RequestContext {
             let to = logs.get(&(partition, from))?.log_start.max(from);
             let handled = progress.retried.range((partition.number, from)..(partition.number, to)).count();
             expired += to.abs_diff(from) - handled as u64;
-            known += self.areas.queues.letters.count(&status.name, partition, &(from..to), &progress).0;
+            known += self.memory.letters.count(&status.name, partition, &(from..to), &progress).0;
         }
         // The topic may have lost records before this queue wrote to it. The totals lack the letters from before a restore,
         // so those count only if this broker has read them.

@@ -11,12 +11,12 @@ use caudal_broker_state::Validation;
 use caudal_proto::v1;
 
 use super::keys::DEAD_LETTER_TOPIC;
-use crate::RequestContext;
+use crate::QueueContext;
 
 pub(super) const CONFLICT: &str =
     "a dead letter topic must accept every record, so it cannot use schema validation";
 
-impl RequestContext {
+impl QueueContext {
     /// The errors of the dead letter topics whose new settings would turn validation on.
     pub(crate) async fn dead_letter_conflicts(
         &self,
@@ -37,7 +37,7 @@ impl RequestContext {
         for queue in listed.queues.into_iter().filter_map(|description| description.queue) {
             let Some(topic) = queue.settings.get(DEAD_LETTER_TOPIC) else { continue };
             let Some(&(key, value)) = validating.get(topic) else { continue };
-            let is_visible = self.may(Right::group(Operation::Describe, &queue.name));
+            let is_visible = self.api.may(Right::group(Operation::Describe, &queue.name));
             let queue = if is_visible { format!("queue {}", queue.name) } else { "a queue".to_owned() };
             let why = format!("{queue} writes its dead letters here; {CONFLICT}");
             conflicts.insert(

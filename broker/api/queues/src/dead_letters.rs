@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_api::limits::INFLATE_BYTES_MAX;
+use caudal_broker_api::records::convert::plain_records;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::Status;
 use caudal_proto::batch::{self, Codec, HEADER_BYTES};
@@ -10,9 +12,7 @@ use caudal_proto::v1::produce_item::Data;
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::RequestContext;
-use crate::limits::INFLATE_BYTES_MAX;
-use crate::records::convert::plain_records;
+use crate::QueueContext;
 
 /// The headers that queues write and read. Their values are text.
 pub mod headers {
@@ -45,20 +45,20 @@ impl Movers {
 
 /// Compresses a record that may not fit otherwise: its source topic has only checked the compressed size.
 pub(crate) async fn encode(
-    context: &RequestContext,
+    context: &QueueContext,
     records: Vec<v1::Record>,
     limit: usize,
 ) -> Result<Data, Refusal> {
     if records.iter().map(size).sum::<usize>() <= limit {
         return Ok(Data::Records(v1::PlainRecords { records }));
     }
-    let now = context.clock.now();
+    let now = context.now();
     let compress = move || -> Result<Data, Refusal> {
         let plain = plain_records(&records, now)?;
         let fits = plain.len() <= limit;
         Ok(Data::Batch(if fits { plain } else { batch::recompress(&plain, Codec::Zstd, INFLATE_BYTES_MAX)? }))
     };
-    context.offload(compress).await?
+    context.api.offload(compress).await?
 }
 
 /// At least the size of an uncompressed batch with this record.

@@ -2,6 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, mismatched_reply};
+use caudal_broker_api::extension::coordinator_partitions;
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
@@ -16,22 +20,19 @@ use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
 use super::owner::push_host;
 use super::positions::{end_of, partitions_of};
-use crate::errors::{Failed, mismatched_reply};
-use crate::topics::coordinators;
-use crate::topics::topic_id_bytes;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 /// The offsets of the partitions whose leaders have responded, by partition and the offset from which a queue has yet to read.
 pub(super) type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
 
-impl RequestContext {
+impl QueueContext {
     /// The definition of a queue.
     ///
     /// # Errors
     /// It does not exist, or the caller may describe neither it nor its settings.
     pub fn queue<'a>(&'a self, name: &'a str) -> Boxed<'a, Result<v1::Queue, Failed>> {
         Box::pin(async move {
-            let by_settings = self.may(Right::group(Operation::DescribeConfigs, name));
+            let by_settings = self.api.may(Right::group(Operation::DescribeConfigs, name));
             self.on_queue(if by_settings { Operation::DescribeConfigs } else { Operation::Describe }, name)?;
             Ok(self.shown_queue(name, &self.definition(name).await?))
         })
@@ -47,12 +48,12 @@ impl RequestContext {
     ) -> Boxed<'_, Result<v1::QueueDescription, Failed>> {
         Box::pin(async move {
             self.on_queue(Operation::Describe, &request.queue)?;
-            let _turn = self.describing.take(self.caller.address).await;
+            let _turn = self.api.turn_to_describe().await;
             let status = self.status(&request.queue, request.with_finished).await?;
             let logs = self.logs_of(std::slice::from_ref(&status)).await;
             let mut description = self.queue_description(&status, &logs);
             description.findings =
-                findings(&status, &description, &logs, |topic| self.topic_id(topic).is_some());
+                findings(&status, &description, &logs, |topic| self.api.topic_id(topic).is_some());
             // These follow the other problems, and precede "No lag."
             let mut unnoticed = self.compaction_findings(&status);
             unnoticed.extend(self.expiry_findings(&status, &description));
@@ -72,9 +73,9 @@ impl RequestContext {
         request: v1::ListQueuesRequest,
     ) -> Boxed<'_, Result<v1::ListQueuesResponse, Failed>> {
         Box::pin(async move {
-            let _turn = self.describing.take(self.caller.address).await;
+            let _turn = self.api.turn_to_describe().await;
             let mut listing = JoinSet::new();
-            for home in coordinators::partitions(&self.views) {
+            for home in coordinator_partitions(self.api.views()) {
                 let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
                 listing.spawn(async move {
                     (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await)
@@ -117,8 +118,8 @@ impl RequestContext {
 
     /// The coordinator partitions that this broker leads.
     pub(crate) fn local_homes(&self) -> Vec<i32> {
-        let all = coordinators::partitions(&self.views).into_iter();
-        all.filter(|home| self.views.leader(*home).0 == self.views.node())
+        let all = coordinator_partitions(self.api.views()).into_iter();
+        all.filter(|home| self.api.views().leader(*home).0 == self.api.views().node())
             .map(|home| home.partition)
             .collect()
     }
@@ -129,12 +130,14 @@ impl RequestContext {
     }
 
     pub(super) fn shown_queue(&self, name: &str, definition: &Definition) -> v1::Queue {
-        let topics =
-            definition.topics.iter().filter(|topic| self.may(Right::topic(Operation::Describe, &topic.name)));
+        let topics = definition
+            .topics
+            .iter()
+            .filter(|topic| self.api.may(Right::topic(Operation::Describe, &topic.name)));
         let topics = topics.map(|topic| v1::QueueTopic {
             topic_id: topic_id_bytes(topic.id.into()),
             topic: topic.name.clone(),
-            deleted: self.is_deleted(topic.id.into()),
+            deleted: self.api.is_deleted(topic.id.into()),
         });
         v1::Queue {
             name: name.to_owned(),
@@ -151,15 +154,15 @@ impl RequestContext {
     }
 
     async fn summaries(&self, mut statuses: Vec<Status>, with_lag: bool) -> Vec<v1::QueueDescription> {
-        statuses.retain(|status| self.may(Right::group(Operation::Describe, &status.name)));
+        statuses.retain(|status| self.api.may(Right::group(Operation::Describe, &status.name)));
         statuses.sort_by(|one, other| one.name.cmp(&other.name));
         let logs = if with_lag { self.logs_of(&statuses).await } else { Logs::new() };
         let summary =
             |status| v1::QueueDescription { partitions: Vec::new(), ..self.queue_description(status, &logs) };
-        self.steps().map(&statuses, summary).await
+        self.api.steps().map(&statuses, summary).await
     }
 
-    /// Also reads the dead letters that [`RequestContext::dead_letters`] counts.
+    /// Also reads the dead letters that [`QueueContext::dead_letters`] counts.
     async fn logs_of(&self, statuses: &[Status]) -> Logs {
         let mut all = BTreeSet::new();
         for status in statuses {
@@ -184,7 +187,7 @@ impl RequestContext {
         let known: BTreeMap<_, _> = status.partitions.iter().map(|it| (it.position.partition, it)).collect();
         let mut partitions = Vec::new();
         let mut topics = self.live_topics(&status.definition);
-        topics.retain(|topic| self.may(Right::topic(Operation::Describe, &topic.name)));
+        topics.retain(|topic| self.api.may(Right::topic(Operation::Describe, &topic.name)));
         for (topic, id) in topics.iter().flat_map(|topic| topic.placements().map(move |(id, _)| (topic, id)))
         {
             let unread = Progress::unread(id.into());

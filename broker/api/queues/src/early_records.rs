@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::dead_letters::headers;
 use super::limits::{EARLY_KEPT_MS, EARLY_MARGIN_MS};
 use super::positions::topic_name;
-use crate::RequestContext;
+use crate::QueueContext;
 
 /// By queue.
 #[derive(Default)]
@@ -29,7 +29,7 @@ struct Counted {
     until_ms: u64,
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Called for each record that a queue admits, unless it is a forwarding queue.
     pub(super) fn count_if_early(
         &self,
@@ -43,7 +43,7 @@ impl RequestContext {
             return;
         }
 
-        let now = self.clock.now();
+        let now = self.now();
         // Kafka producers write -1 if a record has no timestamp.
         let timestamp_ms = if record.timestamp() < 0 { now.wall_ms } else { record.timestamp() };
         let value = delay::deliver_at(|name| record.header(name)).unwrap_or_default();
@@ -57,7 +57,7 @@ impl RequestContext {
             return;
         }
 
-        let mut queues = self.areas.queues.early.0.lock();
+        let mut queues = self.memory.early.0.lock();
         let created_ms = definition.created_ms;
         if queues.get(queue).is_none_or(|it| it.created_ms != created_ms || it.until_ms <= now.mono_ms) {
             queues.retain(|_, counted| now.mono_ms < counted.until_ms);
@@ -76,10 +76,9 @@ impl RequestContext {
 
     /// What this broker has counted for the queue with this name and creation time.
     pub(crate) fn early_records(&self, queue: &str, created_ms: i64) -> Option<Early> {
-        let queues = self.areas.queues.early.0.lock();
+        let queues = self.memory.early.0.lock();
         let counted = queues.get(queue)?;
-        (counted.created_ms == created_ms && self.clock.now().mono_ms < counted.until_ms)
-            .then_some(counted.early)
+        (counted.created_ms == created_ms && self.now().mono_ms < counted.until_ms).then_some(counted.early)
     }
 }
 

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_broker_api::errors::mismatched_reply;
+use caudal_broker_api::limits::RELAY_PAUSE_MS;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::{Action, Admit, Definition, Demand, Filter, Request, Scan, Status, WantedScan};
@@ -19,9 +21,7 @@ use super::limits::{
 use super::positions::topic_name;
 use super::scanner::Scanner;
 use super::skipped::Skipped;
-use crate::RequestContext;
-use crate::errors::mismatched_reply;
-use crate::limits::RELAY_PAUSE_MS;
+use crate::QueueContext;
 
 const PAUSE: Duration = Duration::from_millis(RELAY_PAUSE_MS);
 
@@ -38,8 +38,8 @@ struct Feeding {
 
 impl Feeders {
     /// Called for each request for a lease.
-    pub(super) fn keep_feeding(&self, context: &RequestContext, queue: &str) {
-        let (mut feeders, until_ms) = (self.0.lock(), context.clock.now().mono_ms + FEEDING_MS);
+    pub(super) fn keep_feeding(&self, context: &QueueContext, queue: &str) {
+        let (mut feeders, until_ms) = (self.0.lock(), context.now().mono_ms + FEEDING_MS);
         if let Some(feeding) = feeders.get_mut(queue) {
             feeding.until_ms = until_ms;
             return;
@@ -83,7 +83,7 @@ impl Feeders {
 }
 
 struct Feeder {
-    context: RequestContext,
+    context: QueueContext,
     queue: String,
     definition: Definition,
     filter: Filter,
@@ -99,8 +99,8 @@ struct Feeder {
 
 impl Feeder {
     async fn run(mut self) {
-        while self.context.areas.queues.feeders.continues(&self.queue, self.context.clock.now().mono_ms) {
-            if self.step().await.is_err() && timeout(2 * PAUSE, self.context.stopping()).await.is_ok() {
+        while self.context.memory.feeders.continues(&self.queue, self.context.now().mono_ms) {
+            if self.step().await.is_err() && timeout(2 * PAUSE, self.context.api.stopping()).await.is_ok() {
                 return;
             }
         }
@@ -125,7 +125,7 @@ impl Feeder {
         wanted.retain(|it| {
             !self.idle.is_idle(&self.context, it.partition.into(), Offset(self.skipped.next(it)))
         });
-        self.holds.refresh(&self.context.areas.queues.ended_holds, &self.queue);
+        self.holds.refresh(&self.context.memory.ended_holds, &self.queue);
         let hold = self.remove_held(&mut wanted);
         let mut found = self.context.probe_chunks(&self.definition.rules, &self.reads(&wanted)).await;
         self.note_error(&wanted, &found);
@@ -133,7 +133,7 @@ impl Feeder {
             // Partitions that fail are tried again soon, and must not end the wait for the others.
             wanted = wanted.iter().zip(&found).filter(|(_, it)| it.is_ok()).map(|(it, _)| *it).collect();
             let (reads, has_failed) = (self.reads(&wanted), wanted.len() < found.len());
-            let due_in_ms = self.skipped_due_ms.saturating_sub(self.context.clock.now().mono_ms);
+            let due_in_ms = self.skipped_due_ms.saturating_sub(self.context.now().mono_ms);
             found = tokio::select! {
                 found = self.context.poll_chunks(&self.definition.rules, &reads), if !reads.is_empty() => found,
                 () = self.idle.changed() => {
@@ -149,7 +149,7 @@ impl Feeder {
                 () = sleep(hold.unwrap_or_default()), if hold.is_some() => return Ok(()),
             };
         }
-        let (mut scans, now_ms) = (self.scans(&wanted, &found).await, self.context.clock.now().mono_ms);
+        let (mut scans, now_ms) = (self.scans(&wanted, &found).await, self.context.now().mono_ms);
         if !scans.is_empty() || self.skipped_due_ms <= now_ms || self.definition.rules.filter.is_empty() {
             scans.extend(self.skipped.take());
         }
@@ -163,7 +163,7 @@ impl Feeder {
 
     /// Leaves out the rungs that still hold their next record. Returns the time until the first of these holds ends.
     fn remove_held(&self, wanted: &mut Vec<WantedScan>) -> Option<Duration> {
-        let now_ms = self.context.clock.now().wall_ms;
+        let now_ms = self.context.now().wall_ms;
         let remaining = |it: &WantedScan| self.holds.remaining(it.partition, self.skipped.next(it), now_ms);
         let shortest = wanted.iter().filter_map(remaining).min();
         wanted.retain(|it| remaining(it).is_none());
@@ -180,7 +180,7 @@ impl Feeder {
             let error = found.as_ref().err()?;
             Some(format!("{}:{}: {error}", topic_name(&self.definition, *partition), partition.number))
         });
-        if let Some(feeding) = self.context.areas.queues.feeders.0.lock().get_mut(&self.queue) {
+        if let Some(feeding) = self.context.memory.feeders.0.lock().get_mut(&self.queue) {
             feeding.error = error.unwrap_or_default();
         }
     }
@@ -198,7 +198,7 @@ impl Feeder {
             if let (Some(chunk), 1..) = (scannable(found), left) {
                 let records_max = left.min(wanted.records as usize);
                 let scan = match Some(read.partition.topic) == waiting {
-                    true => self.holds.scan(read, chunk, records_max, self.context.clock.now().wall_ms),
+                    true => self.holds.scan(read, chunk, records_max, self.context.now().wall_ms),
                     false => scanner.scan(read.partition, read.from, chunk, records_max).await,
                 };
                 if scan.to == scan.from {
@@ -214,7 +214,7 @@ impl Feeder {
 }
 
 /// Waits for a demand that differs from the known one, for a limited time.
-async fn next_demand(context: &RequestContext, queue: &str, known: Demand) -> Result<Demand, Refusal> {
+async fn next_demand(context: &QueueContext, queue: &str, known: Demand) -> Result<Demand, Refusal> {
     let response = context.coordinate_here(Request::new(queue, Action::Demand(known))).await?;
     response.demand.ok_or_else(mismatched_reply)
 }

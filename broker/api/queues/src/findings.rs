@@ -10,7 +10,7 @@ use caudal_proto::v1;
 use super::describe::Logs;
 use super::owner::PUSH_ENDPOINT;
 use super::positions::topic_name;
-use crate::RequestContext;
+use crate::QueueContext;
 
 /// From this delivery on, a record counts as failing repeatedly.
 const POISON_DELIVERIES: u32 = 5;
@@ -104,20 +104,20 @@ pub(super) fn findings(
     findings
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Compaction removes records without a trace in the lag or the totals, so its setting is all that can be reported.
     pub(super) fn compaction_findings(&self, status: &Status) -> Vec<v1::QueueFinding> {
         let mut topics = Vec::new();
         for topic in self.live_topics(&status.definition) {
             topics.push((topic, "a record can be removed before it is delivered"));
         }
-        if let Some(topic) = self.views.topic_by_name(&status.definition.rules.dead_letter_topic) {
+        if let Some(topic) = self.api.views().topic_by_name(&status.definition.rules.dead_letter_topic) {
             topics.push((topic, "a dead letter can be removed before it is redriven"));
         }
 
         let mut findings = Vec::new();
         for (topic, loss) in topics {
-            if topic.config.compacts && self.may(Right::topic(Operation::Describe, &topic.name)) {
+            if topic.config.compacts && self.api.may(Right::topic(Operation::Describe, &topic.name)) {
                 let message = format!(
                     "Topic {} is compacted, so {loss} if a later one has the same key. If every record matters, use a \
                      topic with cleanup.policy=delete.",

@@ -10,7 +10,7 @@ use caudal_broker_queues::Rules;
 use caudal_broker_runtime::views::partition_view::{PartitionView, Watch};
 use caudal_broker_runtime::views::watcher::Watcher;
 
-use crate::RequestContext;
+use crate::QueueContext;
 
 pub(super) struct IdlePartitions {
     shard: ShardId,
@@ -29,9 +29,9 @@ struct Idle {
 }
 
 impl IdlePartitions {
-    pub(super) fn new(context: &RequestContext, rules: &Rules) -> IdlePartitions {
+    pub(super) fn new(context: &QueueContext, rules: &Rules) -> IdlePartitions {
         IdlePartitions {
-            shard: context.shard,
+            shard: context.api.shard_id(),
             visibility: Visibility { committed_only: !rules.read_uncommitted, markers: false },
             watcher: Watcher::new(),
             partitions: Vec::new(),
@@ -40,7 +40,7 @@ impl IdlePartitions {
     }
 
     /// Whether a read from this offset can wait for [`IdlePartitions::changed`].
-    pub(super) fn is_idle(&mut self, context: &RequestContext, id: PartitionId, from: Offset) -> bool {
+    pub(super) fn is_idle(&mut self, context: &QueueContext, id: PartitionId, from: Offset) -> bool {
         let number = *self.numbers.get_or_insert_with(id, || {
             self.partitions.push(None);
             self.partitions.len() as u32 - 1
@@ -48,7 +48,7 @@ impl IdlePartitions {
         if self.partitions[number as usize].as_ref().is_some_and(|idle| idle.end == from) {
             return true;
         }
-        context.views.partition(id).is_some_and(|view| self.watch(number, view, from))
+        context.api.views().partition(id).is_some_and(|view| self.watch(number, view, from))
     }
 
     /// Returns `false` unless the partition ends at this offset.

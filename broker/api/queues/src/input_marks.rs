@@ -3,13 +3,13 @@
 //! The client that sets up the queue adds it, with its own permissions. The broker removes it, because any protocol can delete a
 //! queue, and producers would otherwise keep scheduling records that are never delivered.
 
+use caudal_broker_api::errors::Failed;
 use caudal_broker_queues::Definition;
 use caudal_proto::{delay, v1};
 
-use crate::RequestContext;
-use crate::errors::Failed;
+use crate::QueueContext;
 
-impl RequestContext {
+impl QueueContext {
     /// Removes a queue's mark from the selected topics of its definition.
     pub(super) async fn unmark_inputs(
         &self,
@@ -22,7 +22,8 @@ impl RequestContext {
             let name = topic.name.to_string();
             if topic.annotations.contains_key(&mark) && is_selected(&name) {
                 let set = [(mark.clone(), String::new())].into();
-                self.as_broker()
+                self.api
+                    .as_broker()
                     .annotate_topic(v1::AnnotateTopicRequest { name, set, ..Default::default() })
                     .await?;
             }

@@ -1,33 +1,40 @@
 //! Queues. The coordinator leases offsets; the broker that serves a client checks its permissions and reads the records.
 //!
 //! Every call works on any broker, retries through elections, and needs the same permissions whatever its listener has said.
+//! A listener makes its calls through a [`QueueContext`]. The state of a queue and its decisions are in `caudal-broker-queues`.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod admin;
 mod backlogs;
 mod chunks;
+mod context;
 mod coordinator;
 mod dead_letter_count;
 mod dead_letter_expiry;
 mod dead_letter_validation;
-pub(crate) mod dead_letters;
-pub(crate) mod delays;
+mod dead_letters;
+mod delays;
 mod describe;
 mod early_records;
 mod feeder;
 mod findings;
-pub(crate) mod forward;
-pub(crate) mod health;
+mod forward;
+mod health;
 mod idle_partitions;
 mod input_marks;
-pub(crate) mod limits;
+mod lifecycle;
+mod limits;
 mod owner;
 mod pages;
-pub(crate) mod positions;
+mod positions;
 mod reading;
 mod reasons;
 mod receive;
 mod redrive;
 mod scanner;
+pub mod server;
+mod services;
 mod settle;
 mod shared_reads;
 mod skipped;
@@ -35,36 +42,33 @@ mod unmatched_filter;
 
 use std::collections::BTreeMap;
 
-use caudal_broker_base::refusal::Refusal;
-use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
 pub use caudal_broker_queues::Selection;
 pub use caudal_broker_queues::settings::keys;
 use caudal_proto::v1;
 
+pub use self::context::QueueContext;
 pub use self::dead_letters::headers;
 pub use self::owner::PUSH_ENDPOINT;
 pub use self::receive::Received;
 pub use self::redrive::{DeadLetterTopic, RedriveRequest};
 pub use self::settle::{receiver_token, receiver_token_up_to};
-use crate::RequestContext;
-use crate::groups::coordinator::group;
 
 /// What a broker keeps in memory for queues. Losing it loses nothing.
 #[derive(Default)]
-pub(crate) struct QueueMemory {
+struct QueueMemory {
     definitions: coordinator::Definitions,
     backlogs: backlogs::Backlogs,
-    pub(crate) chunks: chunks::Cache,
+    chunks: chunks::Cache,
     fetches: shared_reads::Fetches,
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,
     early: early_records::EarlyRecords,
-    pub(crate) ended_holds: forward::EndedHolds,
-    pub(crate) forwarders: forward::Forwarders,
-    pub(crate) movers: dead_letters::Movers,
+    ended_holds: forward::EndedHolds,
+    forwarders: forward::Forwarders,
+    movers: dead_letters::Movers,
     letters: dead_letter_count::LetterIndex,
-    pub(crate) reasons: reasons::Reasons,
+    reasons: reasons::Reasons,
     redrives: redrive::Redrives,
     subscriptions: delays::Subscriptions,
 }
@@ -77,17 +81,4 @@ pub fn setting<'a>(queue: &'a v1::Queue, key: &str) -> &'a str {
 /// All settings of a queue for which none is set.
 pub fn defaults(share_group: bool) -> BTreeMap<String, String> {
     Definition { share_group, ..Definition::default() }.defaults()
-}
-
-impl RequestContext {
-    /// Checks a permission on a queue, and its name.
-    fn on_queue(&self, operation: Operation, name: &str) -> Result<(), Refusal> {
-        self.check(Right::group(operation, name))?;
-        group(name).map(drop)
-    }
-
-    /// The handle with which the broker works for a caller whose permissions it has checked. It can outlive the request.
-    pub(crate) fn for_queues(&self) -> RequestContext {
-        RequestContext { slot: None, ..self.as_broker() }
-    }
 }

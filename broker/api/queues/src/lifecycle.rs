@@ -1,5 +1,8 @@
 //! Creates and deletes queues. A queue with delays also has a timer and topics of its own (ADR 91).
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::{Failed, invalid};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_display::counted::counted;
 use caudal_display::escape::shell_word;
@@ -8,14 +11,11 @@ use caudal_proto::timer::{DELAYS_ANNOTATION, due_topic, timer_name};
 use caudal_proto::v1::queue_position::To;
 use caudal_proto::v1::{self, Reason};
 
-use crate::access::Needs;
-use crate::errors::{Failed, invalid};
-use crate::queues::delays::Plan;
-use crate::queues::forward::{Abandoned, is_standby};
-use crate::queues::limits::PATIENCE;
-use crate::queues::positions::END;
-use crate::queues::setting;
-use crate::{Boxed, RequestContext};
+use crate::delays::Plan;
+use crate::forward::{Abandoned, is_standby};
+use crate::limits::PATIENCE;
+use crate::positions::END;
+use crate::{QueueContext, setting};
 
 /// The annotation of a topic that was created for the queue that it names. No other topic is deleted with a queue.
 const INTERNAL_TO: &str = "caudal.queue";
@@ -45,7 +45,7 @@ fn rejection(topic: &str, error: v1::PartitionError) -> Failed {
     Failed::Partition(Box::new(error), format!("topic {topic}"))
 }
 
-impl RequestContext {
+impl QueueContext {
     /// # Errors
     /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
     pub fn create_queue(&self, request: v1::CreateQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
@@ -53,15 +53,14 @@ impl RequestContext {
             let has_offsets = matches!(request.start, Some(v1::QueuePosition { to: Some(To::Offsets(_)) }));
             let mut queue = if request.delays {
                 // It continues if the client goes away. Each step records itself in the audit trail.
-                let work = |context: RequestContext| async move {
-                    Ok((None::<String>, Box::pin(context.create_with_delays(request)).await))
-                };
-                self.audited(work).await??
+                let context = self.clone();
+                let work = async move { Ok((None, Box::pin(context.create_with_delays(request)).await)) };
+                self.api.audited(work).await??
             } else {
                 self.create_one_queue(request).await?
             };
 
-            for topic in queue.topics.iter().filter_map(|it| self.views.topic_by_name(&it.topic)) {
+            for topic in queue.topics.iter().filter_map(|it| self.api.views().topic_by_name(&it.topic)) {
                 if topic.config.compacts {
                     queue.warnings.push(format!(
                         "topic {} is compacted, so a job can be removed before it runs if a later one has the same key; use a \
@@ -121,7 +120,7 @@ impl RequestContext {
     /// A topic can have the name of the due topic by coincidence.
     fn adoption_warning(&self, plan: &Plan) -> Option<String> {
         let name = &plan.queue.as_ref()?.queue;
-        let due = self.views.topic_by_name(&due_topic(name))?;
+        let due = self.api.views().topic_by_name(&due_topic(name))?;
         (due.annotations.get(INTERNAL_TO) != Some(name)).then(|| {
             format!(
                 "the queue keeps its due jobs in the existing topic {}, and delivers every record that is written there; if \
@@ -143,7 +142,8 @@ impl RequestContext {
         }
         let request = v1::CreateTopicsRequest { topics: topics.to_vec(), validate_only, if_not_exists: true };
         let mut outcome = Ok(());
-        for result in self.needing(Needs::Topic(Operation::Create)).create_topics(request).await?.results {
+        for result in self.api.needing(Needs::Topic(Operation::Create)).create_topics(request).await?.results
+        {
             match result.error {
                 Some(error) => outcome = outcome.and(Err(rejection(&result.name, error))),
                 None if result.existed => {}
@@ -166,7 +166,8 @@ impl RequestContext {
                 continue;
             }
             let set = [(INTERNAL_TO.to_owned(), name.clone())].into();
-            self.as_broker()
+            self.api
+                .as_broker()
                 .annotate_topic(v1::AnnotateTopicRequest { name: topic, set, ..Default::default() })
                 .await?;
         }
@@ -198,7 +199,7 @@ impl RequestContext {
         }
         let mut names = Vec::new();
         for name in created {
-            let Some(topic) = self.views.topic_by_name(&name) else { continue };
+            let Some(topic) = self.api.views().topic_by_name(&name) else { continue };
             let ends: Vec<_> = topic.placements().map(|(id, _)| (id.into(), END)).collect();
             if self
                 .logs(&ends, PATIENCE)
@@ -209,7 +210,7 @@ impl RequestContext {
                 names.push(name);
             }
         }
-        self.as_broker().delete_all(names).await
+        self.with(self.api.as_broker()).delete_all(names).await
     }
 
     async fn delete_all(&self, names: Vec<String>) -> Result<(), Failed> {
@@ -217,7 +218,7 @@ impl RequestContext {
             return Ok(());
         }
         let request = v1::DeleteTopicsRequest { names, validate_only: false };
-        let results = self.needing(Needs::Topic(Operation::Delete)).delete_topics(request).await?.results;
+        let results = self.api.needing(Needs::Topic(Operation::Delete)).delete_topics(request).await?.results;
         results
             .into_iter()
             .find_map(|result| Some(rejection(&result.name, result.error?)))
@@ -313,11 +314,11 @@ impl RequestContext {
             return;
         }
         for name in topics {
-            let Some(topic) = self.views.topic_by_name(&name) else { continue };
+            let Some(topic) = self.api.views().topic_by_name(&name) else { continue };
             if topic.annotations.get(INTERNAL_TO) != Some(&queue.name) {
                 continue;
             }
-            if self.may(Right::topic(Operation::Delete, &name)) {
+            if self.api.may(Right::topic(Operation::Delete, &name)) {
                 queue.deleted_topics.push(name);
             } else {
                 queue.warnings.push(format!("topic {name} is no longer needed, but you may not delete it"));

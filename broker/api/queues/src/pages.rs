@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::Failed;
+use caudal_broker_api::extension::coordinator_partitions;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Action, Request, Response, Selection};
@@ -11,11 +14,9 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::limits::DESCRIBE_WAIT;
-use crate::errors::Failed;
-use crate::topics::coordinators;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
-impl RequestContext {
+impl QueueContext {
     /// The first of the selected queues that the caller may describe and `is_wanted` accepts, sorted by name.
     ///
     /// # Errors
@@ -26,10 +27,10 @@ impl RequestContext {
         is_wanted: &'a (dyn Fn(&str) -> bool + Sync),
     ) -> Boxed<'a, Result<Vec<v1::Queue>, Failed>> {
         Box::pin(async move {
-            let _turn = self.describing.take(self.caller.address).await;
+            let _turn = self.api.turn_to_describe().await;
             // The coordinators that may have more for this page, each with the last name that it has returned.
             let mut cursors = Vec::new();
-            for home in coordinators::partitions(&self.views) {
+            for home in coordinator_partitions(self.api.views()) {
                 cursors.push((home.partition, selection.after.clone()));
             }
             if cursors.is_empty() {
@@ -51,19 +52,19 @@ impl RequestContext {
                         .extend(statuses.last().filter(|_| has_more).map(|last| (home, last.name.clone())));
                     for status in statuses {
                         if is_wanted(&status.name)
-                            && self.may(Right::group(Operation::Describe, &status.name))
+                            && self.api.may(Right::group(Operation::Describe, &status.name))
                         {
                             page.insert(status.name, status.definition);
                         }
                     }
-                    self.end_step().await;
+                    self.api.end_step().await;
                 }
                 match page.keys().nth(limit.saturating_sub(1) as usize) {
                     Some(last) => cursors.retain(|(_, after)| after < last),
                     None => each = each.saturating_mul(2),
                 }
             }
-            let (mut queues, mut steps) = (Vec::new(), self.steps());
+            let (mut queues, mut steps) = (Vec::new(), self.api.steps());
             for (name, definition) in page.into_iter().take(limit as usize) {
                 steps.item().await;
                 queues.push(self.shown_queue(&name, &definition));

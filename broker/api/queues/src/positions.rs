@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, check_count, invalid, shown};
+use caudal_broker_api::limits::ITEMS_PER_REQUEST_MAX;
+use caudal_broker_api::topics::{partition_id, topic_id_bytes};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::settings::Start;
@@ -14,10 +18,7 @@ use caudal_proto::v1::queue_position::To;
 use caudal_proto::v1::{self, SeekAnchor};
 
 use super::limits::{FINISHED_SPANS_MAX, PARTITIONS_MAX, PATIENCE};
-use crate::errors::{Failed, check_count, invalid, shown};
-use crate::limits::ITEMS_PER_REQUEST_MAX;
-use crate::topics::{locate, topic_id_bytes};
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 pub(crate) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
@@ -39,7 +40,7 @@ pub(super) fn end_of(definition: &Definition, log: &v1::ListOffsetsResult) -> i6
     stable.unwrap_or(log.high_watermark).max(log.log_start)
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Moves a queue without its timer.
     pub(super) fn seek_one_queue(
         &self,
@@ -58,7 +59,7 @@ impl RequestContext {
                 }
                 let mut topics = self.live_topics(definition);
                 if topics.len()
-                    < definition.topics.iter().filter(|topic| !self.is_deleted(topic.id.into())).count()
+                    < definition.topics.iter().filter(|topic| !self.api.is_deleted(topic.id.into())).count()
                 {
                     return Err(Refusal::LeaderNotReady.into());
                 }
@@ -93,7 +94,7 @@ impl RequestContext {
     }
 
     pub(super) fn live_topics(&self, definition: &Definition) -> Vec<Arc<Topic>> {
-        definition.topics.iter().filter_map(|topic| self.views.topic_by_id(topic.id.into())).collect()
+        definition.topics.iter().filter_map(|topic| self.api.views().topic_by_id(topic.id.into())).collect()
     }
 
     /// They are looked up before the queue is created, so that it misses no record that is produced afterwards.
@@ -107,7 +108,7 @@ impl RequestContext {
         let default = match definition.start()? {
             Start::Earliest => To::Anchor(SeekAnchor::Start.into()),
             Start::Latest => To::Anchor(SeekAnchor::End.into()),
-            Start::MsAgo(ms) => To::TimestampMs(self.clock.now().wall_ms.saturating_sub(ms)),
+            Start::MsAgo(ms) => To::TimestampMs(self.now().wall_ms.saturating_sub(ms)),
         };
         let to = start.and_then(|start| start.to.as_ref()).unwrap_or(&default);
         // Unless a restore gives offsets, the copies in a waiting topic or a new queue's due topic are those of a deleted queue.
@@ -204,11 +205,11 @@ impl RequestContext {
         check_count("finished", offsets.iter().map(|it| it.finished.len()).sum(), FINISHED_SPANS_MAX)?;
         let topics: BTreeMap<&str, _> = topics.iter().map(|topic| (&*topic.name, topic)).collect();
         let position = |named: &v1::QueueOffset| {
-            self.check(Right::topic(Operation::Read, &named.topic))?;
+            self.api.check(Right::topic(Operation::Read, &named.topic))?;
             let unknown =
                 || invalid("offsets", format!("the queue does not read topic {:?}", shown(&named.topic)));
             let partition =
-                locate::partition(topics.get(&*named.topic).ok_or_else(unknown)?, Some(named.partition))?;
+                partition_id(topics.get(&*named.topic).ok_or_else(unknown)?, Some(named.partition))?;
             let finished: Vec<Span> = named
                 .finished
                 .iter()
@@ -239,7 +240,7 @@ impl RequestContext {
         let (context, mut results) = (self.for_queues(), Vec::new());
         for some in lookups.chunks(ITEMS_PER_REQUEST_MAX) {
             let request = v1::ListOffsetsRequest { items: some.iter().map(item).collect() };
-            let response = context.relay_list_offsets(request, patience).await;
+            let response = context.api.relay_list_offsets(request, patience).await;
             results.extend(response.expect("invariant: the request has few enough items").results);
         }
         results

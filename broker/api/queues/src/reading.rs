@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_api::limits::INFLATE_BYTES_MAX;
+use caudal_broker_api::records::convert;
 use caudal_broker_queues::{Leased, Outcome, Partition, Rules, Span};
 use caudal_proto::batch::{self, HEADER_BYTES};
 use caudal_proto::v1;
@@ -12,9 +14,7 @@ use tokio::time::timeout;
 
 use super::chunks::{Chunk, Read};
 use super::limits::{READ_GAP_BYTES, READING_MS_MAX, UNREADABLE_MS};
-use crate::RequestContext;
-use crate::limits::INFLATE_BYTES_MAX;
-use crate::records::convert;
+use crate::QueueContext;
 
 /// The partitions whose last read for a queue has failed, each with the time until which it is left out.
 #[derive(Default)]
@@ -135,7 +135,7 @@ impl Reading {
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail.
     pub(crate) async fn read_leased(
         &self,
@@ -150,7 +150,7 @@ impl RequestContext {
         };
         let mut all: Vec<Reading> =
             leased.chunk_by(|one, next| one.partition == next.partition).map(reading).collect();
-        let (context, since_ms) = (self.for_queues(), self.clock.now().mono_ms);
+        let (context, since_ms) = (self.for_queues(), self.now().mono_ms);
         loop {
             let (reads, readings): (Vec<Read>, Vec<&mut Reading>) =
                 all.iter_mut().filter_map(|reading| Some((reading.next_read()?, reading))).unzip();
@@ -158,13 +158,13 @@ impl RequestContext {
                 return all;
             }
             let chunks = context.chunks(rules, &reads);
-            let found = match patience_ms.map(|ms| (since_ms + ms).saturating_sub(self.clock.now().mono_ms)) {
+            let found = match patience_ms.map(|ms| (since_ms + ms).saturating_sub(self.now().mono_ms)) {
                 Some(left_ms) => timeout(Duration::from_millis(left_ms), chunks).await.ok(),
                 None => Some(chunks.await),
             };
             let found = found.unwrap_or_else(|| vec![Err("the read has timed out".to_owned()); reads.len()]);
             let (has_progress, now_ms) =
-                (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.clock.now().mono_ms);
+                (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.now().mono_ms);
             for (reading, found) in readings.into_iter().zip(found) {
                 match found {
                     Ok(Some(chunk)) => reading.take(&chunk),

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, check_count, invalid};
+use caudal_broker_api::limits::{FETCH_WAIT_MS_MAX, QUOTA_FETCH_WAIT_MS};
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
@@ -21,10 +25,7 @@ use super::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARTITIONS_MAX, UNREADAB
 use super::positions::topic_name;
 use super::reading::Reading;
 use super::settle::{check_lease_ms, failures, token};
-use crate::errors::{Failed, check_count, invalid};
-use crate::limits::{FETCH_WAIT_MS_MAX, QUOTA_FETCH_WAIT_MS};
-use crate::topics::topic_id_bytes;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 #[derive(Debug)]
 pub struct Received {
@@ -53,7 +54,7 @@ fn check(request: &v1::ReceiveRequest) -> Result<(), Refusal> {
     )
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Settles records and leases others. A request with settlements does not wait. If the call is dropped or fails, what it
     /// has leased is returned to the queue.
     ///
@@ -64,11 +65,11 @@ impl RequestContext {
             let name = &request.queue;
             let mut exchange = self.exchange(name, &request.receiver, &request.settlements)?;
             check(&request)?;
-            let deadline_ms = self.clock.now().mono_ms + u64::from(request.max_wait_ms);
-            let definitions = &self.areas.queues.definitions;
+            let deadline_ms = self.now().mono_ms + u64::from(request.max_wait_ms);
+            let definitions = &self.memory.definitions;
             // Only the current definition may lead to a rejection.
             let is_readable = |it: &Arc<Definition>| {
-                it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
+                it.topics.iter().all(|it| self.api.may(Right::topic(Operation::Read, &it.name)))
                     && check_receiver(it, &request.receiver).is_ok()
             };
             let mut definition = match definitions.get(name).filter(is_readable) {
@@ -78,7 +79,7 @@ impl RequestContext {
             loop {
                 if definition.has_delays() && request.partitions.is_empty() {
                     // Its name follows from that of the queue, so a rejection need not hide it.
-                    self.check(Right::topic(Operation::Read, &due_topic(name)))?;
+                    self.api.check(Right::topic(Operation::Read, &due_topic(name)))?;
                 }
                 let lease = self.lease(&request, &definition, deadline_ms)?;
                 let mut response = v1::ReceiveResponse { lease_ms: lease.duration_ms, ..Default::default() };
@@ -100,7 +101,7 @@ impl RequestContext {
                         self.leased_records(&request, &definition, &leased, response.lease_ms).await?;
                     abandon.dismiss();
                 }
-                let waits = exchange.settlements.is_empty() && self.clock.now().mono_ms < deadline_ms;
+                let waits = exchange.settlements.is_empty() && self.now().mono_ms < deadline_ms;
                 if !response.leased.is_empty() || !waits {
                     return Ok(Received { queue: Arc::new(self.shown_queue(name, &definition)), response });
                 }
@@ -116,16 +117,16 @@ impl RequestContext {
     }
 
     pub(super) fn check_read(&self, id: TopicId, name: &str) -> Result<(), Refusal> {
-        let checked = self.check(Right::topic(Operation::Read, name));
-        checked.map(drop).map_err(|refusal| self.without_hidden_name(refusal, id, name))
+        let checked = self.api.check(Right::topic(Operation::Read, name));
+        checked.map(drop).map_err(|refusal| self.api.without_hidden_name(refusal, id, name))
     }
 
     /// A caller is held back before it leases anything, so that it keeps no records from others.
     async fn is_within_quota(&self, may_wait: bool) -> bool {
-        if let Some(slot) = self.slot() {
+        if let Some(slot) = self.api.slot() {
             slot.builds(0).await;
         }
-        let delay = || self.security.delay(&self.caller, Quota::FetchBytes);
+        let delay = || self.api.quota_delay(Quota::FetchBytes);
         if let Some(wait) = delay().filter(|_| may_wait) {
             sleep(wait.min(Duration::from_millis(QUOTA_FETCH_WAIT_MS))).await;
         }
@@ -139,8 +140,8 @@ impl RequestContext {
         deadline_ms: u64,
     ) -> Result<Lease, Refusal> {
         check_receiver(definition, &request.receiver)?;
-        let now_ms = self.clock.now().mono_ms;
-        let excluded = self.areas.queues.unreadable.at(&request.queue, now_ms);
+        let now_ms = self.now().mono_ms;
+        let excluded = self.memory.unreadable.at(&request.queue, now_ms);
         let wait_ms = deadline_ms.saturating_sub(now_ms) as u32;
         let or = |value: u32, default: u32| if value == 0 { default } else { value };
         Ok(Lease {
@@ -167,7 +168,7 @@ impl RequestContext {
         // No topic has this partition. It keeps the list from being empty, which would mean all.
         let mut partitions = vec![Partition::default()];
         for named in named {
-            let id = TopicId::from_slice(&named.topic_id).or_else(|| self.topic_id(&named.topic));
+            let id = TopicId::from_slice(&named.topic_id).or_else(|| self.api.topic_id(&named.topic));
             let Some(topic) = id.and_then(|id| definition.topic(id.into())) else { continue };
             self.check_read(topic.id.into(), &topic.name)?;
             partitions.extend(named.partitions.iter().map(|&number| Partition { topic: topic.id, number }));
@@ -184,22 +185,23 @@ impl RequestContext {
         leased: &Response,
         lease_ms: u32,
     ) -> Result<Vec<Reading>, Failed> {
-        let mut since_ms = self.clock.now().mono_ms;
-        if let Some(slot) = self.slot() {
+        let mut since_ms = self.now().mono_ms;
+        if let Some(slot) = self.api.slot() {
             slot.builds(leased.leased.iter().map(|span| span.bytes as usize).sum()).await;
         }
         // An expired lease counts as a delivery attempt, so records are returned in time if the remote store is slow. Their
         // download continues, and serves the next lease.
         let is_tiered =
             leased.leased.chunk_by(|one, next| one.partition.topic == next.partition.topic).any(|spans| {
-                self.views
+                self.api
+                    .views()
                     .topic_by_id(spans[0].partition.topic.into())
                     .is_some_and(|topic| topic.config.tiering.enabled)
             });
         let readings =
             self.read_leased(rules, &leased.leased, is_tiered.then_some(u64::from(lease_ms / 2))).await;
-        let now_ms = self.clock.now().mono_ms;
-        self.areas.queues.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
+        let now_ms = self.now().mono_ms;
+        self.memory.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
         let mut settlements: Vec<Settlement> =
             readings.iter().flat_map(|it| undelivered(it, leased.lease)).collect();
         // After a slow read, the lease may have expired and another receiver may have the records.
@@ -210,7 +212,7 @@ impl RequestContext {
         if !settlements.is_empty() {
             let exchange = Exchange { settlements, ..Exchange::default() };
             let settled = self.at_coordinator(Request::new(queue, Action::Exchange(exchange))).await?;
-            if !settled.failures.is_empty() || self.clock.now().mono_ms - since_ms > lease_ms.into() {
+            if !settled.failures.is_empty() || self.now().mono_ms - since_ms > lease_ms.into() {
                 return Err(Refusal::TimedOut.into());
             }
         }
@@ -243,12 +245,17 @@ impl RequestContext {
             };
             readings.into_iter().zip(topics).map(records).collect()
         };
-        let records =
-            if as_records && bytes > LEASE_BYTES_MAX.into() { self.offload(build).await? } else { build() };
+        let records = if as_records && bytes > LEASE_BYTES_MAX.into() {
+            self.api.offload(build).await?
+        } else {
+            build()
+        };
         // A permission may have been withdrawn during the wait.
-        self.check(Right::group(Operation::Read, &request.queue))?;
-        records.iter().try_for_each(|it| self.check(Right::topic(Operation::Read, &it.topic)).map(drop))?;
-        self.security.charge(&self.caller, Quota::FetchBytes, sent);
+        self.api.check(Right::group(Operation::Read, &request.queue))?;
+        records
+            .iter()
+            .try_for_each(|it| self.api.check(Right::topic(Operation::Read, &it.topic)).map(drop))?;
+        self.api.charge_quota(Quota::FetchBytes, sent);
         Ok(records)
     }
 }

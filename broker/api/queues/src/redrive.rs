@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use caudal_broker_api::Boxed;
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::{Failed, invalid, mismatched_reply};
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_state::Topic;
@@ -18,10 +22,7 @@ use uuid::Uuid;
 use super::dead_letters::{encode, size};
 use super::limits::PATIENCE;
 use super::{keys, setting};
-use crate::access::Needs;
-use crate::errors::{Failed, invalid, mismatched_reply};
-use crate::topics::topic_id_bytes;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 const UNKNOWN_OUTCOME: &str = "the record was not acknowledged, but may have been written: if you retry it again, it may be delivered twice";
 
@@ -32,7 +33,7 @@ pub struct DeadLetterTopic {
     pub progress: Progress,
 }
 
-/// The argument of [`RequestContext::redrive_queue`].
+/// The argument of [`QueueContext::redrive_queue`].
 #[derive(Debug, Clone)]
 pub struct RedriveRequest {
     pub queue: String,
@@ -70,7 +71,7 @@ fn annotation(queue: &v1::Queue) -> String {
     queue.annotations.get(PROGRESS_ANNOTATION).cloned().unwrap_or_default()
 }
 
-impl RequestContext {
+impl QueueContext {
     /// `None` if the queue has no dead letter topic.
     ///
     /// # Errors
@@ -84,7 +85,7 @@ impl RequestContext {
             let queue = self.queue(name).await?;
             let topic = match setting(&queue, keys::DEAD_LETTER_TOPIC) {
                 "" => return Ok(None),
-                topic => self.needing(Needs::Topic(Operation::Read)).topic_by_name(topic)?,
+                topic => self.api.needing(Needs::Topic(Operation::Read)).topic_by_name(topic)?,
             };
             let progress = Progress::parse(progress_id(&topic_id_bytes(topic.id)), &annotation(&queue));
             Ok(Some(DeadLetterTopic { queue, topic, progress }))
@@ -101,14 +102,16 @@ impl RequestContext {
             if request.validate_only {
                 return self.redrive(&request).await;
             }
-            let lock = self.areas.queues.redrives.lock_of(&request.queue);
-            self.audited(|context| async move {
-                let _guard = lock.lock().await;
-                let result = context.redrive(&request).await;
-                let event = result.as_ref().ok().and_then(|counts| audit_event(&request, counts));
-                Ok((event, result))
-            })
-            .await?
+            let lock = self.memory.redrives.lock_of(&request.queue);
+            let context = self.clone();
+            self.api
+                .audited(async move {
+                    let _guard = lock.lock().await;
+                    let result = context.redrive(&request).await;
+                    let event = result.as_ref().ok().and_then(|counts| audit_event(&request, counts));
+                    Ok((event, result))
+                })
+                .await?
         })
     }
 
@@ -127,7 +130,7 @@ impl RequestContext {
             topic_id: progress_id(&request.topic_id),
             annotation: annotation(&queue),
             sources: BTreeMap::new(),
-            must_verify: self.has_tls(),
+            must_verify: self.api.has_tls(),
             with_unverified: request.with_unverified,
             validate_only: request.validate_only,
         };
@@ -139,7 +142,7 @@ impl RequestContext {
             plan.sources.insert(source.name.to_string(), source.partitions.len());
             topics.insert(source.name.to_string(), source);
         }
-        let deadline_ms = self.clock.now().mono_ms + request.time_limit_ms;
+        let deadline_ms = self.now().mono_ms + request.time_limit_ms;
         let calls = Calls { context: self.clone(), queue: queue.name, topics, deadline_ms };
         match request.discards {
             true => redrive::discard(&calls, plan, request.letters.clone()).await,
@@ -161,7 +164,7 @@ fn audit_event(request: &RedriveRequest, counts: &Counts) -> Option<String> {
 }
 
 struct Calls {
-    context: RequestContext,
+    context: QueueContext,
     queue: String,
     /// The dead letter topic and the queue's topics.
     topics: BTreeMap<String, Arc<Topic>>,
@@ -197,7 +200,7 @@ impl Calls {
         let item =
             v1::ProduceItem { topic: by_id(topic), partition: Some(first.partition), data: Some(data) };
         let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
-        let result = self.context.relay_produce(request, PATIENCE).await?.results.pop();
+        let result = self.context.api.relay_produce(request, PATIENCE).await?.results.pop();
         match result.and_then(|result| result.result).ok_or_else(mismatched_reply)? {
             v1::produce_result::Result::Receipt(_) => Ok(count),
             v1::produce_result::Result::Error(error) if error.reason() == Reason::UnknownOutcome => {
@@ -226,7 +229,7 @@ impl Cluster for Calls {
         let topic = by_id(&self.topics[topic]);
         let item = v1::FetchItem { topic, partition: Some(partition), offset, ..Default::default() };
         let request = v1::FetchRequest { items: vec![item], max_bytes, ..Default::default() };
-        let response = self.context.relay_fetch(request, PATIENCE).await?;
+        let response = self.context.api.relay_fetch(request, PATIENCE).await?;
         let result = response.results.into_iter().next().ok_or_else(mismatched_reply)?;
         if let Some(error) = result.error.filter(|error| error.reason() != Reason::OffsetOutOfRange) {
             return Err(failed(error));
@@ -273,11 +276,11 @@ impl Cluster for Calls {
     }
 
     fn now_ms(&self) -> i64 {
-        self.context.clock.now().wall_ms
+        self.context.now().wall_ms
     }
 
     fn is_out_of_time(&self) -> bool {
-        self.context.clock.now().mono_ms >= self.deadline_ms
+        self.context.now().mono_ms >= self.deadline_ms
     }
 
     fn error(problem: Problem) -> Failed {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_queues::{Definition, Filter, Partition, Scan};
 use caudal_proto::batch::IndexedRecord;
 use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
@@ -10,14 +11,13 @@ use tokio::time::timeout;
 
 use super::chunks::Chunk;
 use super::limits::{DESCRIBE_WAIT, REDRIVE_LOOKUPS_MAX, SCAN_RECORDS_MAX};
-use crate::RequestContext;
-use crate::topics::topic_id_bytes;
+use crate::QueueContext;
 
 /// The queues that redrive marks without a digest name, each with whether its marks count in the scanned topic.
 type OldMarks = BTreeMap<Vec<u8>, bool>;
 
 pub(super) struct Scanner<'a> {
-    pub context: &'a RequestContext,
+    pub context: &'a QueueContext,
     pub queue: &'a str,
     pub filter: &'a Filter,
     pub definition: &'a Definition,

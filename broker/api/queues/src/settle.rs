@@ -1,6 +1,8 @@
 //! Tokens, and the outcomes that receivers report with them.
 
 use bytes::Bytes;
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, check_count, invalid};
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
@@ -8,8 +10,7 @@ use caudal_broker_queues::{Action, Exchange, Failure, Outcome, Request, SettleEr
 use caudal_proto::v1;
 
 use super::limits::{HOLD_MS_MAX, LEASE_MS, REASON_BYTES_MAX, RECEIVER_BYTES_MAX, SETTLEMENTS_MAX};
-use crate::errors::{Failed, check_count, invalid};
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
 
 /// A token grants nothing: permissions are checked with each use. Its checksum detects one that is damaged or of another queue.
 pub(super) fn token(queue: &str, lease: u64, partition: PartitionId) -> Bytes {
@@ -92,7 +93,7 @@ pub(super) fn failures(exchange: &Exchange, failures: &[Failure]) -> Vec<v1::Set
 /// Stands for an invalid token: no coordinator issues this lease.
 const NO_LEASE: u64 = UP_TO - 1;
 
-impl RequestContext {
+impl QueueContext {
     /// # Errors
     /// The queue does not exist, a settlement is malformed, or the caller lacks a permission.
     pub fn settle(&self, request: v1::SettleRequest) -> Boxed<'_, Result<v1::SettleResponse, Failed>> {
@@ -141,10 +142,10 @@ impl RequestContext {
         let Some((lease, partition)) = parse_token(queue, token) else {
             return Ok((NO_LEASE, PartitionId::CONTROL));
         };
-        match self.topic_name(partition.topic) {
+        match self.api.topic_name(partition.topic) {
             Some(name) => self.check_read(partition.topic, &name).map(|()| (lease, partition)),
-            None if self.is_deleted(partition.topic) => Ok((lease, partition)),
-            None if self.views.topics_are_known() => Ok((NO_LEASE, partition)),
+            None if self.api.is_deleted(partition.topic) => Ok((lease, partition)),
+            None if self.api.views().topics_are_known() => Ok((NO_LEASE, partition)),
             None => Err(Refusal::LeaderNotReady),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_api::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
 use caudal_broker_queues::Rules;
 use futures_util::future::select_all;
 use parking_lot::Mutex;
@@ -9,8 +10,7 @@ use tokio::sync::watch;
 
 use super::chunks::{Found, Key, Read};
 use super::limits::{NEARBY_OFFSETS, SHARED_ATTEMPTS};
-use crate::RequestContext;
-use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
+use crate::QueueContext;
 
 /// The results of a fetch, which are sent once.
 type Results = BTreeMap<Key, Found>;
@@ -36,7 +36,7 @@ enum Sharing {
 
 /// A fetch in a task of its own, which ends early if nobody waits for it any more.
 struct Fetch {
-    context: RequestContext,
+    context: QueueContext,
     uncommitted: bool,
     is_poll: bool,
     reads: Vec<Read>,
@@ -58,7 +58,7 @@ impl Fetch {
 
 impl Drop for Fetch {
     fn drop(&mut self) {
-        let running = &mut self.context.areas.queues.fetches.0.lock()[usize::from(self.is_poll)];
+        let running = &mut self.context.memory.fetches.0.lock()[usize::from(self.is_poll)];
         for key in self.reads.iter().map(|read| read.key(self.uncommitted)) {
             if running.get(&key).is_some_and(|it| it.same_channel(&self.results)) {
                 running.remove(&key);
@@ -69,15 +69,15 @@ impl Drop for Fetch {
 
 /// The reads of one caller.
 struct Reader<'a> {
-    context: &'a RequestContext,
+    context: &'a QueueContext,
     uncommitted: bool,
     reads: &'a [Read],
     found: Vec<Found>,
 }
 
 impl<'a> Reader<'a> {
-    fn new(context: &'a RequestContext, rules: &Rules, reads: &'a [Read]) -> Reader<'a> {
-        context.areas.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
+    fn new(context: &'a QueueContext, rules: &Rules, reads: &'a [Read]) -> Reader<'a> {
+        context.memory.chunks.evict(context.now().mono_ms, context.api.sizing());
         Reader { context, uncommitted: rules.read_uncommitted, reads, found: vec![Ok(None); reads.len()] }
     }
 
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         let (context, uncommitted, is_poll) = (self.context, self.uncommitted, sharing == Sharing::Poll);
         let (mut awaited, mut own) = (Vec::<Awaited>::new(), Vec::new());
         // A fetch fills the cache before it leaves this table, so a read finds it in one of them.
-        let mut running = context.areas.queues.fetches.0.lock();
+        let mut running = context.memory.fetches.0.lock();
         let [immediate, polls] = &*running;
         for (at, read) in self.reads.iter().enumerate() {
             let Ok(found @ None) = &mut self.found[at] else { continue };
@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
 }
 
 /// These read as the broker.
-impl RequestContext {
+impl QueueContext {
     /// Reads records that are known to exist. Another caller's fetch may have begun before they did, so it proves no absence.
     pub(super) async fn chunks(&self, rules: &Rules, reads: &[Read]) -> Vec<Found> {
         let mut reader = Reader::new(self, rules, reads);

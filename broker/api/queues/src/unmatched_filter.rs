@@ -1,5 +1,6 @@
 //! Explains a queue whose filter has skipped every record, with one of these records as an example.
 
+use caudal_broker_api::errors::shown;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Filter, Status};
 use caudal_proto::batch::IndexedRecord;
@@ -11,10 +12,9 @@ use super::chunks::Read;
 use super::describe::Logs;
 use super::limits::{DESCRIBE_WAIT, EXAMPLE_BYTES, EXAMPLE_HEADERS_MAX, EXAMPLE_OFFSETS};
 use super::positions::topic_name;
-use crate::RequestContext;
-use crate::errors::shown;
+use crate::QueueContext;
 
-impl RequestContext {
+impl QueueContext {
     pub(super) async fn unmatched_filter(&self, status: &Status, logs: &Logs) -> Option<v1::QueueFinding> {
         let rules = &status.definition.rules;
         if rules.filter.is_empty() || status.totals.delivered > 0 || status.counts.ready > 0 {
@@ -31,7 +31,7 @@ impl RequestContext {
         let mut is_problem = false;
         let topic = topic_name(&status.definition, read.partition);
         // Header names are part of a record, so the permission to describe the queue is not enough.
-        if self.may(Right::topic(Operation::Read, &topic))
+        if self.api.may(Right::topic(Operation::Read, &topic))
             && let Ok(found) = timeout(DESCRIBE_WAIT, self.for_queues().chunks(rules, &[read])).await
             && let [Ok(Some(chunk))] = &found[..]
         {

@@ -146,7 +146,7 @@ impl ClientConnection {
         self.anonymous.address
     }
 
-    pub(crate) fn is_closing(&self) -> bool {
+    pub fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::Relaxed)
     }
 

@@ -9,7 +9,7 @@ use crate::RequestContext;
 
 impl RequestContext {
     /// Rejects every client of a secured cluster, whatever its ACLs are.
-    pub(crate) fn check_broker(&self) -> Result<(), Refusal> {
+    pub fn check_broker(&self) -> Result<(), Refusal> {
         match (self.security.mode, &self.caller.identity) {
             (Mode::Open, _) | (_, Identity::Broker) => Ok(()),
             // It may be a broker that has not been restarted with the cluster key yet.

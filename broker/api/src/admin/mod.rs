@@ -1,10 +1,9 @@
-//! Changes topics, queues that have topics of their own, users, keys and ACLs. The controller decides, whichever broker gets the request.
+//! Changes topics, users, keys and ACLs. The controller decides, whichever broker gets the request.
 //!
 //! This module is above those whose subjects it changes, because a topic's settings are checked against schemas and queues.
 
 mod keys;
 mod leaders;
-mod queues;
 mod rules;
 mod topics;
 mod users;

@@ -209,7 +209,7 @@ async fn decide_each<T, R>(
     results: fn(Reply) -> Option<Results<R>>,
 ) -> Result<Results<R>, Refusal> {
     let changes = topics.iter().filter_map(|topic| Some((name(topic), settings(topic)?))).collect();
-    let conflicts = context.dead_letter_conflicts(changes).await;
+    let conflicts = context.areas.extension.installed_queues().topic_conflicts(context, changes).await;
     let mut checks = Vec::with_capacity(topics.len());
     topics.retain(|topic| {
         let check = context

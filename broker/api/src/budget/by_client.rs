@@ -11,7 +11,7 @@ const CLIENTS_KEPT: usize = 1024;
 
 /// A value lives as long as a request of its client keeps it.
 #[derive(Debug)]
-pub(crate) struct ByClient<T, K = IpAddr>(Mutex<Known<T, K>>);
+pub struct ByClient<T, K = IpAddr>(Mutex<Known<T, K>>);
 
 #[derive(Debug)]
 struct Known<T, K> {
@@ -40,7 +40,7 @@ impl<T, K: Ord> ByClient<T, K> {
     }
 
     /// The value of a client: all callers share one as long as any of them keeps it, then a `new` one is created.
-    pub(crate) fn of(&self, client: K, new: impl FnOnce() -> T) -> Arc<T> {
+    pub fn of(&self, client: K, new: impl FnOnce() -> T) -> Arc<T> {
         let mut known = self.0.lock();
         if let Some(own) = known.values.get(&client).and_then(Weak::upgrade) {
             return own;

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::consume::ConsumeMemory;
+use crate::extension::Extensions;
 use crate::groups::GroupMemory;
-use crate::queues::QueueMemory;
 use crate::records::RecordMemory;
 use crate::relay::RelayMemory;
 use crate::remote::outages::Outages;
@@ -21,6 +20,5 @@ pub(crate) struct Areas {
     pub webhooks: Arc<Webhooks>,
     pub statistics: Statistics,
     pub groups: GroupMemory,
-    pub consume: ConsumeMemory,
-    pub queues: QueueMemory,
+    pub extension: Extensions,
 }

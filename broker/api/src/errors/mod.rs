@@ -81,7 +81,7 @@ pub fn check_count(field: &str, count: usize, max: usize) -> Result<(), Refusal>
 }
 
 /// The control partition's answer does not fit the request.
-pub(crate) fn mismatched_reply() -> Refusal {
+pub fn mismatched_reply() -> Refusal {
     Refusal::Internal { why: "the control partition's response does not match the request".to_owned() }
 }
 

@@ -12,7 +12,7 @@ use crate::RequestContext;
 use crate::errors::{Refusal, invalid};
 
 /// The epochs with which a member leaves for good, and with which a static member leaves for a while.
-pub(crate) const LEAVES: i32 = -1;
+pub const LEAVES: i32 = -1;
 const LEAVES_AND_RETURNS: i32 = -2;
 
 impl RequestContext {

@@ -33,7 +33,7 @@ pub fn visibility(isolation: i32) -> Result<Visibility, Refusal> {
 }
 
 /// Encodes plain records as a batch; a record without a timestamp gets the broker's time.
-pub(crate) fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal> {
+pub fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal> {
     check_count("records", records.len(), limits::PLAIN_RECORDS_MAX)?;
     if records.is_empty() {
         return Err(batch::Error::Count { count: 0, last_offset_delta: -1 }.into());
@@ -48,7 +48,7 @@ pub(crate) fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, R
 }
 
 /// A record of a stored batch as a plain record.
-pub(crate) fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
+pub fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
     let headers = record
         .headers
         .iter()

@@ -52,7 +52,7 @@ pub(crate) fn decode(batches: &[Bytes], from: i64, room: usize) -> Result<Decode
 }
 
 /// Whether decoding these batches takes less than handing them to another thread.
-pub(crate) fn is_quick(batches: &[Bytes]) -> bool {
+pub fn is_quick(batches: &[Bytes]) -> bool {
     let is_uncompressed = |batch: &Bytes| Header::parse(batch).is_ok_and(|it| it.codec() == Ok(Codec::None));
     batches.iter().map(Bytes::len).sum::<usize>() <= PLAIN_AT_ONCE_BYTES
         && batches.iter().all(is_uncompressed)

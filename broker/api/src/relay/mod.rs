@@ -82,7 +82,7 @@ impl RequestContext {
 
     /// Makes one attempt to fetch batches, so that a partition without a leader delays no other. With a wait, it returns only
     /// the results of the leader that responds first. Each result comes with the index of its item.
-    pub(crate) async fn fetch_once(
+    pub async fn fetch_once(
         &self,
         items: Vec<v1::FetchItem>,
         isolation: v1::Isolation,

@@ -151,7 +151,11 @@ impl RequestContext {
     }
 }
 
-pub(crate) fn decode<R: Message + Default>(response: Bytes) -> Result<R, Failed> {
+/// Decodes another broker's response.
+///
+/// # Errors
+/// It is malformed.
+pub fn decode<R: Message + Default>(response: Bytes) -> Result<R, Failed> {
     rpc::decode(response).map_err(|status| Refusal::Internal { why: status.message().to_owned() }.into())
 }
 

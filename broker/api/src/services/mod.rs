@@ -4,8 +4,6 @@
 
 mod access;
 mod audit_topic;
-mod dead_letters;
-mod forward;
 mod outages;
 mod schema_export;
 mod schema_follower;
@@ -22,8 +20,8 @@ use tokio::task::JoinSet;
 pub use self::access::run as audit;
 use crate::RequestContext;
 
-/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
-/// letters, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
+/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups and
+/// queues, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
 /// webhooks.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
@@ -35,8 +33,6 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
         tasks.spawn(schema_follower::run(context.as_broker()));
         tasks.spawn(schema_export::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));
-        tasks.spawn(dead_letters::run(context.as_broker()));
-        tasks.spawn(forward::run(context.as_broker()));
         tasks.spawn(statistics::run(context.as_broker()));
     }
     tasks

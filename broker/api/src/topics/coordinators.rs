@@ -8,7 +8,7 @@ use crate::RequestContext;
 use crate::errors::Failed;
 
 /// All partitions that hold groups; none until the cluster has created them.
-pub(crate) fn partitions(views: &Views) -> Vec<PartitionId> {
+pub fn partitions(views: &Views) -> Vec<PartitionId> {
     let topic = views.topic_by_id(TopicId::GROUPS);
     topic.iter().flat_map(|topic| topic.placements()).map(|(id, _)| id).collect()
 }

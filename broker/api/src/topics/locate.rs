@@ -67,7 +67,7 @@ impl RequestContext {
     }
 
     /// A rejection names a topic by its id if the caller may not describe it.
-    pub(crate) fn without_hidden_name(&self, mut refusal: Refusal, id: TopicId, topic: &str) -> Refusal {
+    pub fn without_hidden_name(&self, mut refusal: Refusal, id: TopicId, topic: &str) -> Refusal {
         if let Refusal::Access(AccessRefusal::NotAllowed { name, .. }) = &mut refusal
             && !self.may(Right::topic(Operation::Describe, topic))
         {
@@ -134,7 +134,7 @@ pub fn named(name: &str) -> v1::TopicRef {
 }
 
 /// A reference to a topic by its id.
-pub(crate) fn identified(id: TopicId) -> v1::TopicRef {
+pub fn identified(id: TopicId) -> v1::TopicRef {
     v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id(id))) }
 }
 

@@ -15,7 +15,7 @@ pub(crate) fn topic(views: &Views, id: TopicId) -> (Bytes, String) {
 }
 
 /// Partitions by topic.
-pub(crate) fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPartitions> {
+pub fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPartitions> {
     let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
     for id in ids {
         topics.entry(id.topic).or_default().push(id.partition);

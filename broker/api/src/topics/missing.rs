@@ -25,7 +25,7 @@ impl RequestContext {
     }
 
     /// As [`RequestContext::find_topic`]. A topic that is still in doubt after `patience` gets a retriable error.
-    pub(crate) async fn wait_for_topics(
+    pub async fn wait_for_topics(
         &self,
         topics: &[TopicRef],
         patience: Duration,

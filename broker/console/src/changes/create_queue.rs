@@ -1,6 +1,6 @@
 //! Creates a queue.
 
-use caudal_broker_api::queues::{keys, setting};
+use caudal_broker_api_queues::{keys, setting};
 use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 use maud::html;
@@ -68,7 +68,7 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         delays,
         ..Default::default()
     };
-    let queue = call.context.create_queue(request).await.map_err(|failed| Failure::from(failed.error()))?;
+    let queue = call.queues().create_queue(request).await.map_err(|failed| Failure::from(failed.error()))?;
     let failures = match (setting(&queue, keys::DEAD_LETTER_TOPIC), setting(&queue, keys::ATTEMPTS)) {
         ("", "0") => {
             "A record that a worker rejects is dropped, and any other is retried without limit.".to_owned()

@@ -79,7 +79,8 @@ async fn contents(call: &Call, topic: &Topic, since_ms: Option<i64>) -> Option<C
 pub(super) async fn readers(call: &Call) -> Markup {
     let request = v1::GetStatisticsRequest { topic: call.topic.clone(), lags: true, ..Default::default() };
     let groups = call.context.statistics(request);
-    let queues = timeout(READ_PATIENCE, call.context.list_queues(v1::ListQueuesRequest { with_lag: true }));
+    let queues = call.queues();
+    let queues = timeout(READ_PATIENCE, queues.list_queues(v1::ListQueuesRequest { with_lag: true }));
     let (groups, queues) = tokio::join!(groups, queues);
     let groups = groups.ok();
     let queues = queues.ok().and_then(Result::ok);

@@ -34,7 +34,7 @@ pub(crate) async fn delete(call: &Call) -> Outcome {
     let name = call.parameters.text("id");
     let run = |validate_only| async move {
         let request = v1::DeleteQueueRequest { queue: name.to_owned(), validate_only };
-        let queue = call.context.delete_queue(request).await?;
+        let queue = call.queues().delete_queue(request).await?;
         let topics = match &queue.deleted_topics[..] {
             [] => "Its topics keep their records.".to_owned(),
             own => format!(
@@ -58,7 +58,7 @@ pub(crate) async fn delete(call: &Call) -> Outcome {
 pub(crate) async fn seek(call: &Call) -> Outcome {
     let name = call.parameters.text("id");
     call.groups(Operation::Read).on_group(name)?;
-    let queue = call.context.queue(name).await?;
+    let queue = call.queues().queue(name).await?;
     let fields = html! {
         (call.parameters.field("to", "New position").select(&POSITIONS))
         (call.parameters.field("time", "Time").only_if("time").placeholder("-1h").hint(TIME_HINT).input())
@@ -83,7 +83,7 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
     let warning = waiting_warning(call, queue, option == "end").await;
     let to = Some(v1::QueuePosition { to: Some(to) });
     let request = v1::SeekQueueRequest { queue: name.clone(), to, validate_only };
-    let partitions = call.context.seek_queue(request).await?.partitions;
+    let partitions = call.queues().seek_queue(request).await?.partitions;
     let what = format!("queue {name} in {}", plural(partitions.len(), "partition"));
     let will = format!(
         "This moves {what} and ends its leases. Records before the new offsets are skipped, and the others are delivered \
@@ -103,7 +103,7 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
 /// What a seek does to the jobs that wait for their time. The seek itself reports any error.
 async fn waiting_warning(call: &Call, queue: &v1::Queue, is_to_end: bool) -> Markup {
     let request = v1::DescribeQueueRequest { queue: queue.name.clone(), with_finished: false };
-    let description = call.context.describe_queue(request).await.unwrap_or_default();
+    let description = call.queues().describe_queue(request).await.unwrap_or_default();
     html! {
         @if let Some(state) = description.delays.or(description.forwarding).filter(|it| it.waiting != Some(0)) {
             (notice(Tone::Warning, html! {

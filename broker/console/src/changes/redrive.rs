@@ -1,7 +1,7 @@
 //! Retries or discards one dead letter of a queue, or all of them.
 
-use caudal_broker_api::queues::{DeadLetterTopic, RedriveRequest};
 use caudal_broker_api::topics::topic_id_bytes;
+use caudal_broker_api_queues::{DeadLetterTopic, RedriveRequest};
 use caudal_proto::redrive::{Counts, Letters};
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -32,7 +32,7 @@ pub(crate) async fn discard(call: &Call) -> Outcome {
 async fn handle(call: &Call, discards: bool) -> Outcome {
     let name = call.parameters.text("id");
     let without = || Failure::invalid(format!("queue {name} has no dead letter topic"));
-    let target = call.context.dead_letter_topic(name).await?.ok_or_else(without)?;
+    let target = call.queues().dead_letter_topic(name).await?.ok_or_else(without)?;
     let selection = select(call, &target).await?;
     let mut change = match discards {
         true => change(call, "Discard", "/discard", None),
@@ -144,7 +144,7 @@ async fn run(
         time_limit_ms: if validate_only { SCAN_MS } else { REDRIVE_MS },
     };
     let turn = call.turns.take_for_search().await?;
-    let counts = call.context.redrive_queue(request).await?;
+    let counts = call.queues().redrive_queue(request).await?;
     drop(turn);
 
     let url = |page| call.options.queue_url(name, page);

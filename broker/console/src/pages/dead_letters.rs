@@ -1,8 +1,8 @@
 //! The dead letters of a queue that have not been redriven or discarded, and what a record's own page says about a dead letter.
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::queues::DeadLetterTopic;
 use caudal_broker_api::topics::topic_id_bytes;
+use caudal_broker_api_queues::DeadLetterTopic;
 use caudal_proto::batch::Record;
 use caudal_proto::redrive::letter_header;
 use maud::{Markup, html};
@@ -40,7 +40,7 @@ pub(crate) async fn list(call: &Call) -> Result<Page, Failure> {
     let name = call.parameters.text("id");
     let url = |page| call.options.queue_url(name, page);
     let parents = vec![("Queues".to_owned(), call.options.url("/queues")), (name.to_owned(), url(""))];
-    let Some(letters) = call.context.dead_letter_topic(name).await? else {
+    let Some(letters) = call.queues().dead_letter_topic(name).await? else {
         let alter = Command::new("queue alter").option("--dead-letter-topic", "failed").on(name);
         let advice = html! { p { "With one, the queue keeps the records that its workers cannot handle." } (command(&alter)) };
         let body = empty("This queue has no dead letter topic", advice);
@@ -213,7 +213,7 @@ pub(super) async fn details(call: &Call, partition: i32, record: &Record) -> Opt
     let queue = letter_header(record, "group")?;
     let mut letters = None;
     if call.context.may(Right::group(Operation::Describe, &queue))
-        && let Ok(Ok(found)) = timeout(READ_PATIENCE, call.context.dead_letter_topic(&queue)).await
+        && let Ok(Ok(found)) = timeout(READ_PATIENCE, call.queues().dead_letter_topic(&queue)).await
     {
         letters = found.filter(|found| *found.topic.name == *call.topic);
     }

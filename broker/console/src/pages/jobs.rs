@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::queues::{keys, setting};
+use caudal_broker_api_queues::{keys, setting};
 use caudal_display::duration::show_duration;
 use caudal_proto::v1;
 use maud::{Markup, Render, html};

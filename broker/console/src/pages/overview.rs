@@ -28,7 +28,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let by_lag = GroupQuery { by_lag: true, limit: TOP, ..GroupQuery::default() };
     let problems = async { Some(problems::find(call, cluster.as_ref()?).await) };
     let balancer = async { balancer::section(call, cluster.as_ref()?).await };
-    let queues = call.context.list_queues(v1::ListQueuesRequest { with_lag: true });
+    let queues = async { call.queues().list_queues(v1::ListQueuesRequest { with_lag: true }).await };
     let (statistics, groups, problems, balancer, queues) = tokio::join!(
         call.context.statistics(request),
         call.context.group_page(&by_lag),

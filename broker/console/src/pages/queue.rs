@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::queues::keys;
+use caudal_broker_api_queues::keys;
 use caudal_display::duration::show_duration;
 use caudal_proto::delay::waiting_topic;
 use caudal_proto::timer::{DELAYS_ANNOTATION, user_filter};
@@ -24,7 +24,7 @@ use crate::view::widgets::{Tone, badge, card, name_link, notice};
 pub(crate) async fn page(call: &Call) -> Outcome {
     let (name, paging) = (call.parameters.text("id"), Paging::parse(&call.parameters)?);
     let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-    let description = call.context.describe_queue(request).await?;
+    let description = call.queues().describe_queue(request).await?;
     let queue = description.queue.clone().unwrap_or_default();
     let forwards = description.forwarding.is_some();
     // The jobs that wait for their time are not lag.

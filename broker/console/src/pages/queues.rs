@@ -45,7 +45,7 @@ fn create_button(call: &Call, topic: Option<&str>) -> Markup {
 async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Failure> {
     let (contains, sort) = (call.parameters.text("q").trim(), call.parameters.get("sort").unwrap_or("name"));
     let (paging, lower_case) = (Paging::parse(&call.parameters)?, contains.to_lowercase());
-    let response = call.context.list_queues(v1::ListQueuesRequest { with_lag: true }).await?;
+    let response = call.queues().list_queues(v1::ListQueuesRequest { with_lag: true }).await?;
     let mut queues: Vec<_> = response.queues.iter().filter_map(|it| Some((it.queue.as_ref()?, it))).collect();
     // A timer is shown as a part of its queue.
     let with_delays = queues.iter().filter(|(_, description)| description.delays.is_some());

@@ -17,7 +17,7 @@ use crate::view::widgets::{Tone, message};
 pub(crate) async fn page(call: &Call) -> Outcome {
     let name = call.parameters.text("id");
     let request = v1::ListWaitingJobsRequest { queue: name.to_owned(), limit: ROWS_PER_PAGE as u32 };
-    let waiting = call.context.list_waiting_jobs(request).await?;
+    let waiting = call.queues().list_waiting_jobs(request).await?;
     let columns = [text("Due (UTC)"), text("Record"), text("Key").wide(), text("Beginning of the value")];
     let body = html! {
         @if !waiting.partial_reason.is_empty() {

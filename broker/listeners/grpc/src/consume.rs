@@ -7,8 +7,8 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::budget::Progress;
-use caudal_broker_api::consume::ConsumeCall;
 use caudal_broker_api::errors::Refusal;
+use caudal_broker_api_consume::{ConsumeCall, serve};
 use caudal_proto::v1::{self, PartitionError};
 use http_body::{Body as HttpBody, Frame};
 use tokio::sync::mpsc;
@@ -39,7 +39,7 @@ pub(crate) fn consume(
     // One response waits here while the connection sends the one before it.
     let (responses, receiver) = mpsc::channel(1);
     let call = ConsumeCall { requests, responses, progress, connection, user_agent };
-    let body = Responses { receiver, task: Some(tokio::spawn(context.consume(call))) };
+    let body = Responses { receiver, task: Some(tokio::spawn(serve(context, call))) };
     Ok(own_body::with_body(tokio_stream::empty(), Body::new(body)))
 }
 

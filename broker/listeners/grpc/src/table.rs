@@ -10,6 +10,7 @@ use caudal_broker_api::access::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
 use caudal_broker_api::errors::Failed;
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::methods::*;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -65,17 +66,19 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(DESCRIBE_TRANSACTION, Login, async |api, it| api.describe_at_coordinator(it).await),
         unary(ABORT_TRANSACTION, Cluster(Alter), async |api, it| api.abort_at_coordinator(it).await),
         // Queues. The broker checks the permissions on the queue and on its topics.
-        unary(CREATE_QUEUE, Login, async |api, it| api.create_queue(it).await),
-        unary(ALTER_QUEUE, Login, async |api, it| api.alter_queue(it).await),
-        unary(DELETE_QUEUE, Login, async |api, it| api.delete_queue(it).await),
-        unary(LIST_QUEUES, Login, async |api, it| api.list_queues(it).await),
-        unary(DESCRIBE_QUEUE, Login, async |api, it| api.describe_queue(it).await),
-        unary(SEEK_QUEUE, Login, async |api, it| api.seek_queue(it).await),
-        unary(LIST_WAITING_JOBS, Login, async |api, it| api.list_waiting_jobs(it).await),
-        unary(RECEIVE, Login, async |api, it| api.receive(it).await.map(|received| received.response))
-            .returning_records(),
-        unary(SETTLE, Login, async |api, it| api.settle(it).await),
-        unary(COORDINATE_QUEUE, Login, async |api, it| api.coordinate_queue(it).await),
+        unary(CREATE_QUEUE, Login, async |api, it| QueueContext::new(&api).create_queue(it).await),
+        unary(ALTER_QUEUE, Login, async |api, it| QueueContext::new(&api).alter_queue(it).await),
+        unary(DELETE_QUEUE, Login, async |api, it| QueueContext::new(&api).delete_queue(it).await),
+        unary(LIST_QUEUES, Login, async |api, it| QueueContext::new(&api).list_queues(it).await),
+        unary(DESCRIBE_QUEUE, Login, async |api, it| QueueContext::new(&api).describe_queue(it).await),
+        unary(SEEK_QUEUE, Login, async |api, it| QueueContext::new(&api).seek_queue(it).await),
+        unary(LIST_WAITING_JOBS, Login, async |api, it| QueueContext::new(&api).list_waiting_jobs(it).await),
+        unary(RECEIVE, Login, async |api, it| {
+            QueueContext::new(&api).receive(it).await.map(|received| received.response)
+        })
+        .returning_records(),
+        unary(SETTLE, Login, async |api, it| QueueContext::new(&api).settle(it).await),
+        unary(COORDINATE_QUEUE, Login, async |api, it| QueueContext::new(&api).coordinate_queue(it).await),
         // Schemas. The broker checks the permissions on each subject's topic.
         unary(LIST_SUBJECTS, Login, async |api, it| api.list_subjects(it).await),
         unary(GET_SCHEMA, Login, async |api, it| api.get_schema(it).await),

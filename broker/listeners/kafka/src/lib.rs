@@ -51,6 +51,7 @@ use caudal_broker_api::listener::{
     Accepted, Config, ConnectedClient, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
 };
 use caudal_broker_api::topics::TopicDefaults;
+use caudal_broker_api_queues::QueueContext;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -134,6 +135,13 @@ struct Kafka {
     redirect: Redirect,
     order: ConnectionOrder,
     destinations: Arc<Destinations>,
+}
+
+impl Kafka {
+    /// The queues, as the connection's caller may use them.
+    fn queues(&self) -> QueueContext {
+        QueueContext::new(&self.context)
+    }
 }
 
 impl KafkaListener {

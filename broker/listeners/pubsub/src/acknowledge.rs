@@ -6,6 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{check_count, shown};
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::v1::{self, Outcome, SettleError};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
@@ -123,7 +124,7 @@ pub(crate) async fn settle(
     sorted.sort_unstable();
     let (settlements, ranges) = merge(&sorted, actions);
     let request = v1::SettleRequest { queue: queue.to_owned(), settlements, ..Default::default() };
-    let failures = context.settle(request).await.map_err(failed)?.failures;
+    let failures = QueueContext::new(context).settle(request).await.map_err(failed)?.failures;
     let mut errors = vec![Some(SettleError::InvalidToken); ids.len()];
     sorted.iter().for_each(|(_, position)| errors[*position] = None);
     for failure in failures {

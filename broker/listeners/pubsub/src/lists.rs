@@ -1,7 +1,7 @@
 //! Lists resources in pages. A page token is the last name of the previous page, so it is valid on any broker.
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::queues::Selection;
+use caudal_broker_api_queues::{QueueContext, Selection};
 use caudal_proto::v1;
 use tonic::Status;
 
@@ -114,7 +114,10 @@ impl Page {
     ) -> Result<Listed<v1::Queue>, Status> {
         let (after, suffix) = (self.after.clone(), self.kind.suffix().to_owned());
         let selection = Selection { after, suffix, limit: Some(self.size as u32 + 1), ..selection };
-        let found = context.queues_page(selection, &|name| path(name).is_some()).await.map_err(failed)?;
+        let found = QueueContext::new(context)
+            .queues_page(selection, &|name| path(name).is_some())
+            .await
+            .map_err(failed)?;
         Ok(self.cut(found.into_iter().filter_map(|queue| Some((path(&queue.name)?, queue))).collect()))
     }
 

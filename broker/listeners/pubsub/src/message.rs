@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use caudal_broker_api::queues::headers;
+use caudal_broker_api_queues::headers;
 use caudal_proto::v1;
 
 use crate::{fields, names, wire};

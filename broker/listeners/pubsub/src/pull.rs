@@ -4,6 +4,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::v1;
 use prost::Message;
 use tonic::Status;
@@ -81,7 +82,7 @@ pub(crate) async fn receive(
     context: &RequestContext,
     request: v1::ReceiveRequest,
 ) -> Result<Delivery, Status> {
-    let received = context.receive(request).await.map_err(failed)?;
+    let received = QueueContext::new(context).receive(request).await.map_err(failed)?;
     let mut messages = to_messages(&received.queue, received.response.leased)?;
     let mut bytes = 0;
     let surplus = messages.iter().position(|message| {

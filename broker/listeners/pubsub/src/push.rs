@@ -20,7 +20,8 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::Config;
-pub(crate) use caudal_broker_api::queues::PUSH_ENDPOINT as ENDPOINT;
+pub(crate) use caudal_broker_api_queues::PUSH_ENDPOINT as ENDPOINT;
+use caudal_broker_api_queues::QueueContext;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Status;
@@ -97,7 +98,8 @@ impl Push {
         shared.requests.report_usage(&shared.context);
         let mut running = BTreeMap::<String, watch::Sender<()>>::new();
         loop {
-            let names = BTreeSet::from_iter(shared.context.local_queues_with(ENDPOINT).await);
+            let names =
+                BTreeSet::from_iter(QueueContext::new(&shared.context).local_queues_with(ENDPOINT).await);
             running.retain(|name, task| names.contains(name) && !task.is_closed());
             for name in names {
                 running.entry(name).or_insert_with_key(|name| {

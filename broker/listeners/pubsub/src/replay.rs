@@ -7,6 +7,7 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::limits::RELAY_MS;
 use caudal_broker_api::topics::{Topic, topic_ref};
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 use tonic::Status;
@@ -41,7 +42,9 @@ pub(crate) async fn start(context: &RequestContext, topic: &Topic) -> Result<Str
 
 /// The position for a seek to a time.
 pub(crate) async fn position(context: &RequestContext, name: &str, time_ms: i64) -> Result<To, Status> {
-    let (queue, by_time) = (context.queue(name).await.map_err(failed)?, To::TimestampMs(time_ms));
+    let queues = QueueContext::new(context);
+    let queue = queues.queue(name).await.map_err(failed)?;
+    let by_time = To::TimestampMs(time_ms);
     let Some((start, topic)) = queue.annotations.get(START).zip(names::topic_of(&queue)) else {
         return Ok(by_time);
     };
@@ -55,7 +58,7 @@ pub(crate) async fn position(context: &RequestContext, name: &str, time_ms: i64)
     let to = Some(v1::QueuePosition { to: Some(by_time) });
     let request = v1::SeekQueueRequest { queue: name.to_owned(), to, validate_only: true };
     let mut offsets = Vec::new();
-    for sought in context.seek_queue(request).await.map_err(failed)?.partitions {
+    for sought in queues.seek_queue(request).await.map_err(failed)?.partitions {
         let first = start.get(sought.partition as usize).filter(|_| *sought.topic == *topic.name);
         // A seek to a snapshot may have brought older messages. They stay until they are acknowledged.
         let first = first.copied().unwrap_or(0).min(sought.before.unwrap_or(0));

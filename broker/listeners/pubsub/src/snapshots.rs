@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 use tonic::Status;
@@ -31,7 +32,8 @@ pub(crate) async fn create(
     let start = Some(v1::QueuePosition { to: Some(To::Queue(source.local)) });
     let creation =
         v1::CreateQueueRequest { queue: name.local, topics, annotations, start, ..Default::default() };
-    Ok(describe(context, name.project, &context.create_queue(creation).await.map_err(failed)?))
+    let queue = QueueContext::new(context).create_queue(creation).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 pub(crate) async fn get(
@@ -39,7 +41,8 @@ pub(crate) async fn get(
     request: wire::GetSnapshotRequest,
 ) -> Result<wire::Snapshot, Status> {
     let name = Kind::Snapshot.parse("snapshot", &request.snapshot)?;
-    Ok(describe(context, name.project, &context.queue(&name.local).await.map_err(failed)?))
+    let queue = QueueContext::new(context).queue(&name.local).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 pub(crate) async fn update(
@@ -53,7 +56,8 @@ pub(crate) async fn update(
     }
     let annotations = [(LABELS.to_owned(), fields::encode_labels(&wanted.labels)?)].into();
     let change = v1::AlterQueueRequest { queue: name.local, annotations, ..Default::default() };
-    Ok(describe(context, name.project, &context.alter_queue(change).await.map_err(failed)?))
+    let queue = QueueContext::new(context).alter_queue(change).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 pub(crate) async fn delete(
@@ -61,7 +65,7 @@ pub(crate) async fn delete(
     request: wire::DeleteSnapshotRequest,
 ) -> Result<(), Status> {
     let queue = Kind::Snapshot.parse("snapshot", &request.snapshot)?.local;
-    context
+    QueueContext::new(context)
         .delete_queue(v1::DeleteQueueRequest { queue, validate_only: false })
         .await
         .map(drop)
@@ -92,13 +96,16 @@ pub(crate) async fn seek(
         }
     };
     let to = Some(v1::QueuePosition { to: Some(to) });
-    context.seek_queue(v1::SeekQueueRequest { queue, to, validate_only: false }).await.map_err(failed)?;
+    QueueContext::new(context)
+        .seek_queue(v1::SeekQueueRequest { queue, to, validate_only: false })
+        .await
+        .map_err(failed)?;
     Ok(wire::SeekResponse {})
 }
 
 /// The names of a queue's topics that still exist. Fails if there are none.
 async fn live_topics(context: &RequestContext, queue: &str) -> Result<Vec<String>, Status> {
-    let topics = context.queue(queue).await.map_err(failed)?.topics;
+    let topics = QueueContext::new(context).queue(queue).await.map_err(failed)?.topics;
     if topics.is_empty() {
         let why =
             format!("{queue} has no topic that this user may describe: ask an administrator for access");

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, shown};
 use caudal_broker_api::listener::Task;
+use caudal_broker_api_queues::QueueContext;
 use caudal_proto::rpc::Payload;
 use caudal_proto::v1::{self, SettleError};
 use parking_lot::Mutex;
@@ -68,7 +69,8 @@ pub(crate) async fn open(
         max_outstanding_bytes: first.max_outstanding_bytes.try_into().unwrap_or(0),
         ..pull::new_receiver(&context, &first.subscription, &first.client_id)?
     };
-    let properties = subscription::properties(&context.queue(&poll.queue).await.map_err(failed)?);
+    let properties =
+        subscription::properties(&QueueContext::new(&context).queue(&poll.queue).await.map_err(failed)?);
     let (responses, ready) = mpsc::channel(1);
     let session = Session { context, poll: poll.into(), properties: properties.into(), responses };
     let work = async move {

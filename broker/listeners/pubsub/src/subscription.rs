@@ -1,7 +1,7 @@
 //! Maps the fields of a subscription to the settings and annotations of its queue, and back.
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::queues::{keys, setting};
+use caudal_broker_api_queues::{keys, setting};
 use caudal_proto::v1;
 use tonic::Status;
 

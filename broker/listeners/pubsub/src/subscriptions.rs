@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::queues::keys;
 use caudal_broker_api::topics::Topic;
+use caudal_broker_api_queues::{QueueContext, keys};
 use caudal_proto::v1;
 use tonic::Status;
 
@@ -47,13 +47,14 @@ pub(crate) async fn create(
     };
     if let Some(ms) = longer_retention_ms(&found, &request.annotations) {
         // A request that is rejected must not change the topic.
-        context
+        QueueContext::new(context)
             .create_queue(v1::CreateQueueRequest { validate_only: true, ..request.clone() })
             .await
             .map_err(failed)?;
         topics::raise_retention(context, &found, ms).await?;
     }
-    Ok(describe(context, name.project, &context.create_queue(request).await.map_err(failed)?))
+    let queue = QueueContext::new(context).create_queue(request).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 pub(crate) async fn get(
@@ -61,7 +62,8 @@ pub(crate) async fn get(
     request: wire::GetSubscriptionRequest,
 ) -> Result<wire::Subscription, Status> {
     let name = Kind::Subscription.parse("subscription", &request.subscription)?;
-    Ok(describe(context, name.project, &context.queue(&name.local).await.map_err(failed)?))
+    let queue = QueueContext::new(context).queue(&name.local).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 pub(crate) async fn update(
@@ -72,7 +74,7 @@ pub(crate) async fn update(
     let mut wanted = request.subscription.unwrap_or_default();
     let (path, mask) = (wanted.name.clone(), fields::mask(request.update_mask)?);
     let name = Kind::Subscription.parse("subscription.name", &path)?;
-    let queue = context.queue(&name.local).await.map_err(failed)?;
+    let queue = QueueContext::new(context).queue(&name.local).await.map_err(failed)?;
     let fields = complete(&mut wanted, describe(context, name.project, &queue), &mask);
     let mut change = v1::AlterQueueRequest { queue: name.local, ..Default::default() };
     fields.iter().try_for_each(|field| subscription::apply(field, &wanted, push, &mut change))?;
@@ -87,14 +89,15 @@ pub(crate) async fn update(
     if let Some(topic) = names::topic_of(&queue) {
         let topic = topics::find(context, topic).await?;
         if let Some(ms) = longer_retention_ms(&topic, &change.annotations) {
-            context
+            QueueContext::new(context)
                 .alter_queue(v1::AlterQueueRequest { validate_only: true, ..change.clone() })
                 .await
                 .map_err(failed)?;
             topics::raise_retention(context, &topic, ms).await?;
         }
     }
-    Ok(describe(context, name.project, &context.alter_queue(change).await.map_err(failed)?))
+    let queue = QueueContext::new(context).alter_queue(change).await.map_err(failed)?;
+    Ok(describe(context, name.project, &queue))
 }
 
 /// Fills in the current values that an update depends on but does not name. Returns the top-level fields that change.
@@ -140,7 +143,7 @@ pub(crate) async fn modify_push_config(
     let queue = Kind::Subscription.parse("subscription", &request.subscription)?.local;
     let mut change = v1::AlterQueueRequest { queue, ..Default::default() };
     subscription::apply_push_config(request.push_config.unwrap_or_default(), push, &mut change)?;
-    context.alter_queue(change).await.map(drop).map_err(failed)
+    QueueContext::new(context).alter_queue(change).await.map(drop).map_err(failed)
 }
 
 pub(crate) async fn delete(
@@ -148,7 +151,7 @@ pub(crate) async fn delete(
     request: wire::DeleteSubscriptionRequest,
 ) -> Result<(), Status> {
     let queue = Kind::Subscription.parse("subscription", &request.subscription)?.local;
-    context
+    QueueContext::new(context)
         .delete_queue(v1::DeleteQueueRequest { queue, validate_only: false })
         .await
         .map(drop)

@@ -1,5 +1,8 @@
 //! Alters and moves a queue together with its timer, if it has one. Both requests are validated before either is applied.
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, invalid};
+use caudal_broker_api::groups::group_name;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
 use caudal_broker_queues::settings::keys;
@@ -9,16 +12,14 @@ use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 
 use super::checked_filter;
-use crate::errors::{Failed, invalid};
-use crate::groups::coordinator::group;
-use crate::queues::admin::has_expected_annotations;
-use crate::queues::forward::is_standby;
-use crate::{Boxed, RequestContext};
+use crate::QueueContext;
+use crate::admin::has_expected_annotations;
+use crate::forward::is_standby;
 
 /// The settings that a queue and its timer have in common, besides the filter.
 const SHARED_SETTINGS: [&str; 2] = [keys::DEAD_LETTER_TOPIC, keys::START];
 
-impl RequestContext {
+impl QueueContext {
     /// # Errors
     /// The queue does not exist, a topic or a setting is invalid, or the caller lacks a permission.
     pub fn alter_queue(&self, mut request: v1::AlterQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
@@ -132,7 +133,8 @@ impl RequestContext {
         let mark = delay::annotation(&timer_name(queue));
         for name in inputs {
             let set = [(mark.clone(), "true".to_owned())].into();
-            self.annotate_topic(v1::AnnotateTopicRequest { name: name.clone(), set, ..Default::default() })
+            self.api
+                .annotate_topic(v1::AnnotateTopicRequest { name: name.clone(), set, ..Default::default() })
                 .await?;
         }
         Ok(())
@@ -142,7 +144,9 @@ impl RequestContext {
     ///
     /// `None` also if the caller has none of the permissions: the request for the single queue then rejects it.
     async fn with_delays(&self, name: &str, any_of: &[Operation]) -> Result<Option<Definition>, Failed> {
-        if !any_of.iter().any(|operation| self.may(Right::group(*operation, name))) || group(name).is_err() {
+        if !any_of.iter().any(|operation| self.api.may(Right::group(*operation, name)))
+            || group_name(name).is_err()
+        {
             return Ok(None);
         }
         Ok(self.find_queue(name).await?.filter(|it| it.has_delays() && !is_standby(it)))

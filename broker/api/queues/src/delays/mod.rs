@@ -1,12 +1,13 @@
 //! A queue with delays: an ordinary queue and its timer, a forwarding queue, which requests treat as one (ADR 91).
 //!
-//! `admin/queues.rs` creates and deletes the pair, because that also changes topics.
+//! `lifecycle.rs` creates and deletes the pair, because that also changes topics.
 
 mod changes;
 mod plan;
 mod report;
 mod subscriptions;
 
+use caudal_broker_api::errors::shown;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::limits::FILTER_BYTES_MAX;
 use caudal_broker_queues::settings::keys;
@@ -16,7 +17,6 @@ use caudal_proto::timer::{due_topic, queue_filter, user_filter};
 
 pub(crate) use self::plan::Plan;
 pub(super) use self::subscriptions::Subscriptions;
-use crate::errors::shown;
 
 /// The names of the topics that producers write to.
 fn inputs(name: &str, definition: &Definition) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use caudal_broker_api::errors::{Failed, invalid};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
@@ -14,10 +15,9 @@ use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 
 use super::{checked_filter, inputs};
-use crate::RequestContext;
-use crate::errors::{Failed, invalid};
-use crate::queues::forward::is_standby;
-use crate::queues::limits::{DELAYS_ATTEMPTS, DELAYS_BACKOFF_MAX_MS, DELAYS_BACKOFF_MIN_MS};
+use crate::QueueContext;
+use crate::forward::is_standby;
+use crate::limits::{DELAYS_ATTEMPTS, DELAYS_BACKOFF_MAX_MS, DELAYS_BACKOFF_MIN_MS};
 
 /// The parts of a queue with delays that have yet to be created.
 pub(crate) struct Plan {
@@ -32,7 +32,7 @@ pub(crate) struct Plan {
     pub preview: v1::Queue,
 }
 
-impl RequestContext {
+impl QueueContext {
     pub(crate) async fn plan_delays(&self, request: v1::CreateQueueRequest) -> Result<Plan, Failed> {
         let name = request.queue.clone();
         let timer_name = timer_name(&name);
@@ -72,7 +72,7 @@ impl RequestContext {
         self.check_may_mark(&inputs)?;
 
         let mut topics = self.needed_topics(&name, &inputs, &definition.rules.dead_letter_topic);
-        topics.retain(|topic| self.topic_id(&topic.name).is_none());
+        topics.retain(|topic| self.api.topic_id(&topic.name).is_none());
         let mut preview = self.shown_queue(&name, &definition);
         for topic in preview.topics.iter_mut().filter(|_| is_new) {
             topic.deleted = false;
@@ -95,7 +95,7 @@ impl RequestContext {
 
     pub(super) fn check_may_mark(&self, inputs: &[String]) -> Result<(), Refusal> {
         for input in inputs {
-            self.check(Right::topic(Operation::AlterConfigs, input))?;
+            self.api.check(Right::topic(Operation::AlterConfigs, input))?;
         }
         Ok(())
     }
@@ -115,7 +115,7 @@ impl RequestContext {
         topics.push(topic(dead_letter_topic, configs.clone()));
 
         // A due job is kept as long as any other job.
-        let existing = inputs.iter().filter_map(|input| self.views.topic_by_name(input));
+        let existing = inputs.iter().filter_map(|input| self.api.views().topic_by_name(input));
         match existing.map(|input| input.config.retention_ms.unwrap_or(i64::MAX)).max() {
             None => drop(configs.remove("retention.ms")),
             Some(i64::MAX) => {}

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::Failed;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Status;
 use caudal_display::escape::shell_word;
@@ -14,10 +16,8 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{inputs, subscriptions};
-use crate::errors::Failed;
-use crate::queues::limits::DESCRIBE_WAIT;
-use crate::queues::{keys, setting};
-use crate::{Boxed, RequestContext};
+use crate::limits::DESCRIBE_WAIT;
+use crate::{QueueContext, keys, setting};
 
 const NO_TIMER: &str = "The queue's timer is missing, so it skips all jobs that have a delivery time. Run \
                         `caudal queue create` with --delays again, which schedules those that the topics still have.";
@@ -36,7 +36,7 @@ fn finding(kind: &str, is_problem: bool, message: String) -> v1::QueueFinding {
     v1::QueueFinding { kind: kind.to_owned(), message, is_problem }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Describes a queue with its timer. The permission to describe a queue with delays covers the state of its timer.
     ///
     /// # Errors
@@ -100,7 +100,7 @@ impl RequestContext {
     }
 
     /// Completes the queues with delays in a list. Their timers stay in it, because backups need them.
-    pub(in crate::queues) fn add_delays(&self, response: &mut v1::ListQueuesResponse) {
+    pub(crate) fn add_delays(&self, response: &mut v1::ListQueuesResponse) {
         let mut timers = BTreeMap::new();
         for description in &response.queues {
             if let (Some(queue), Some(forwarding)) = (&description.queue, &description.forwarding) {
@@ -113,7 +113,7 @@ impl RequestContext {
             let Some(queue) = with_delays(description) else { continue };
             let timer = timer_name(&queue.name);
             let mut absent = v1::QueueForwarding { target: due_topic(&queue.name), ..Default::default() };
-            if is_complete && self.may(Right::group(Operation::Describe, &timer)) {
+            if is_complete && self.api.may(Right::group(Operation::Describe, &timer)) {
                 NO_TIMER.clone_into(&mut absent.problem);
             }
             description.delays = Some(timers.remove(&timer).unwrap_or(absent));

@@ -7,19 +7,19 @@ use caudal_proto::timer::DELAYS_ANNOTATION;
 use caudal_proto::v1;
 use parking_lot::Mutex;
 
-use crate::RequestContext;
-use crate::queues::limits::SUBSCRIPTION_MS;
+use crate::QueueContext;
+use crate::limits::SUBSCRIPTION_MS;
 
 /// By queue and topic: until when it counts as subscribed. Only topics of existing queues are added.
 #[derive(Default)]
-pub(in crate::queues) struct Subscriptions(Mutex<BTreeMap<String, BTreeMap<String, u64>>>);
+pub(crate) struct Subscriptions(Mutex<BTreeMap<String, BTreeMap<String, u64>>>);
 
 impl Subscriptions {
-    pub(in crate::queues) fn report(&self, status: &mut Status, context: &RequestContext) {
+    pub(crate) fn report(&self, status: &mut Status, context: &QueueContext) {
         if !status.definition.has_delays() {
             return;
         }
-        let now_ms = context.clock.now().mono_ms;
+        let now_ms = context.now().mono_ms;
         let mut queues = self.0.lock();
         queues.retain(|_, topics| {
             topics.retain(|_, until_ms| now_ms < *until_ms);
@@ -30,14 +30,14 @@ impl Subscriptions {
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Notes the heartbeat of a share consumer, on the broker that coordinates its queue.
     pub fn note_share_subscription(&self, queue: &v1::Queue, subscribed: &[String]) {
         if !queue.annotations.contains_key(DELAYS_ANNOTATION) {
             return;
         }
-        let until_ms = self.clock.now().mono_ms + SUBSCRIPTION_MS;
-        let mut queues = self.areas.queues.subscriptions.0.lock();
+        let until_ms = self.now().mono_ms + SUBSCRIPTION_MS;
+        let mut queues = self.memory.subscriptions.0.lock();
         let topics = queues.entry(queue.name.clone()).or_default();
         for topic in queue.topics.iter().filter(|it| subscribed.contains(&it.topic)) {
             topics.insert(topic.topic.clone(), until_ms);

@@ -3,10 +3,10 @@
 //! They stay in their topic, where an annotation keeps their number and the queue's last positions. A new queue of the same name
 //! skips them, but can tell its creator how to get them back.
 
+use caudal_broker_api::errors::Failed;
 use caudal_proto::v1;
 
-use crate::RequestContext;
-use crate::errors::Failed;
+use crate::QueueContext;
 
 /// The number of records, or `?`, and then `PARTITION=OFFSET` for each partition that has any. Spaces separate them.
 const ANNOTATION: &str = "caudal.abandoned";
@@ -45,7 +45,7 @@ impl Abandoned {
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// What deleting a queue now would give up in one of its topics. The caller has checked the permission to delete it.
     pub(crate) async fn unfinished_in(&self, queue: &str, topic: &str) -> Result<Abandoned, Failed> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), with_finished: false };
@@ -59,19 +59,19 @@ impl RequestContext {
     }
 
     pub(crate) async fn note_abandoned(&self, abandoned: &Abandoned) -> Result<(), Failed> {
-        let Some(topic) = self.views.topic_by_name(&abandoned.topic) else { return Ok(()) };
+        let Some(topic) = self.api.views().topic_by_name(&abandoned.topic) else { return Ok(()) };
         let text = abandoned.text();
         if text.is_empty() && !topic.annotations.contains_key(ANNOTATION) {
             return Ok(());
         }
         let set = [(ANNOTATION.to_owned(), text)].into();
         let request = v1::AnnotateTopicRequest { name: abandoned.topic.clone(), set, ..Default::default() };
-        self.as_broker().annotate_topic(request).await.map(drop)
+        self.api.as_broker().annotate_topic(request).await.map(drop)
     }
 
     /// What a deleted queue has left in a topic.
     pub(crate) fn abandoned_in(&self, topic: &str) -> Option<Abandoned> {
-        let found = self.views.topic_by_name(topic)?;
+        let found = self.api.views().topic_by_name(topic)?;
         Some(Abandoned::parse(topic, found.annotations.get(ANNOTATION)?))
     }
 }

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::invalid;
+use caudal_broker_api::topics::topic_ref;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
@@ -9,11 +12,8 @@ use caudal_broker_state::{Durability, Topic};
 use caudal_proto::delay::{FORWARD_TO, RUNGS, waiting_topic};
 
 use super::RECEIVER;
-use crate::RequestContext;
-use crate::access::Needs;
-use crate::errors::invalid;
-use crate::queues::limits::PATIENCE;
-use crate::topics::locate::named;
+use crate::QueueContext;
+use crate::limits::PATIENCE;
 
 /// The annotation of a standby's copy of a queue, until the failover.
 const STANDBY: &str = "caudal.migrate.source";
@@ -21,7 +21,7 @@ const STANDBY: &str = "caudal.migrate.source";
 /// Where a queue's records go, and with whose permissions.
 pub(crate) struct Route {
     pub queue: String,
-    pub owner: RequestContext,
+    pub owner: QueueContext,
     pub waiting: Arc<Topic>,
     pub target: Arc<Topic>,
     pub delay_ms: Option<i64>,
@@ -33,7 +33,7 @@ pub(crate) fn is_standby(definition: &Definition) -> bool {
 
 /// Another receiver would get records before they are due. This prevents a mistake, and is no permission check: whoever may
 /// receive from a queue may also seek past its records.
-pub(in crate::queues) fn check_receiver(definition: &Definition, receiver: &str) -> Result<(), Refusal> {
+pub(crate) fn check_receiver(definition: &Definition, receiver: &str) -> Result<(), Refusal> {
     match (definition.forward_to(), receiver == RECEIVER) {
         (Some(target), false) => Err(invalid(
             "queue",
@@ -59,9 +59,9 @@ pub(super) fn waiting_topic_flaw(topic: &Topic) -> Option<&'static str> {
     requirements.into_iter().find(|(is_met, _)| !is_met).map(|(_, requirement)| requirement)
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Checks a change of the target, which was `before`. Its caller becomes the owner, who also trims the waiting topic.
-    pub(in crate::queues) async fn check_new_target(
+    pub(crate) async fn check_new_target(
         &self,
         name: &str,
         definition: &Definition,
@@ -73,13 +73,13 @@ impl RequestContext {
             return Err(definition.invalid(FORWARD_TO, why));
         }
         let Some(target) = target.filter(|_| target != before) else { return Ok(()) };
-        let writer = self.needing(Needs::Topic(Operation::Write));
-        writer.wait_for_topics(&[named(target)], PATIENCE).await.remove(0)?;
-        self.check(Right::topic(Operation::Delete, &waiting_topic(name))).map(drop)
+        let writer = self.api.needing(Needs::Topic(Operation::Write));
+        writer.wait_for_topics(&[topic_ref(target)], PATIENCE).await.remove(0)?;
+        self.api.check(Right::topic(Operation::Delete, &waiting_topic(name))).map(drop)
     }
 
     /// Checks any change of a queue, which has `added` these topics.
-    pub(in crate::queues) fn check_forwarding(
+    pub(crate) fn check_forwarding(
         &self,
         name: &str,
         definition: &Definition,
@@ -87,8 +87,8 @@ impl RequestContext {
     ) -> Result<(), Refusal> {
         let Some(target) = definition.forward_to() else { return Ok(()) };
         let waiting = waiting_topic(name);
-        self.check(Right::topic(Operation::Write, target))?;
-        self.check(Right::topic(Operation::Write, &waiting))?;
+        self.api.check(Right::topic(Operation::Write, target))?;
+        self.api.check(Right::topic(Operation::Write, &waiting))?;
         let reject = |why: String| Err(definition.invalid(FORWARD_TO, why));
         if definition.waiting_topic(name).is_none() {
             return reject(format!(
@@ -109,12 +109,12 @@ impl RequestContext {
     }
 
     /// Whether this caller can write and trim what a queue's forwarder must. It is true for other queues.
-    pub(in crate::queues) fn may_forward(&self, name: &str, definition: &Definition) -> bool {
+    pub(crate) fn may_forward(&self, name: &str, definition: &Definition) -> bool {
         let Some(target) = definition.forward_to() else { return true };
         let waiting = waiting_topic(name);
-        self.may(Right::topic(Operation::Write, target))
-            && self.may(Right::topic(Operation::Write, &waiting))
-            && self.may(Right::topic(Operation::Delete, &waiting))
+        self.api.may(Right::topic(Operation::Write, target))
+            && self.api.may(Right::topic(Operation::Write, &waiting))
+            && self.api.may(Right::topic(Operation::Delete, &waiting))
     }
 
     /// The error tells users why nothing can be forwarded. It names no input topic, which they might not be allowed to see.
@@ -128,13 +128,15 @@ impl RequestContext {
         }
         let owner =
             self.for_queues().as_owner(definition).map_err(|refusal| blocked(&refusal.to_string()))?;
-        let Some(waiting) = definition.waiting_topic(name).and_then(|id| self.views.topic_by_id(id.into()))
+        let Some(waiting) =
+            definition.waiting_topic(name).and_then(|id| self.api.views().topic_by_id(id.into()))
         else {
             return Err(blocked(
                 "its waiting topic was deleted. Restore a backup, or create the queue again",
             ));
         };
-        let Some(target) = definition.forward_to().and_then(|target| self.views.topic_by_name(target)) else {
+        let Some(target) = definition.forward_to().and_then(|target| self.api.views().topic_by_name(target))
+        else {
             return Err(blocked("its target topic does not exist. Create the topic, or change forward.to"));
         };
         if target.config.importing || self.live_topics(definition).iter().any(|topic| topic.config.importing)

@@ -7,8 +7,8 @@ use caudal_broker_queues::ladder::held_until;
 use caudal_broker_queues::{Partition, Scan};
 use parking_lot::Mutex;
 
-use crate::queues::chunks::{Chunk, Read};
-use crate::queues::limits::FORWARD_TICK_MS;
+use crate::chunks::{Chunk, Read};
+use crate::limits::FORWARD_TICK_MS;
 
 /// By queue and rung, the offset before which no record is held any more: see `services/forward/future_stamps.rs`.
 #[derive(Default)]
@@ -26,7 +26,7 @@ impl EndedHolds {
 
 /// What a feeder knows about the rungs of its queue.
 #[derive(Default)]
-pub(in crate::queues) struct Holds {
+pub(crate) struct Holds {
     /// The offset and the timestamp of the record at which the last scan of each rung has stopped.
     stops: BTreeMap<Partition, (i64, i64)>,
     /// The queue's part of [`EndedHolds`].
@@ -34,7 +34,7 @@ pub(in crate::queues) struct Holds {
 }
 
 impl Holds {
-    pub(in crate::queues) fn refresh(&mut self, ended: &EndedHolds, queue: &str) {
+    pub(crate) fn refresh(&mut self, ended: &EndedHolds, queue: &str) {
         self.ended = ended.0.lock().get(queue).cloned().unwrap_or_default();
     }
 
@@ -45,12 +45,7 @@ impl Holds {
     }
 
     /// How long a scan from this offset would find nothing to admit. Holds end in ticks, so that rungs share their commits.
-    pub(in crate::queues) fn remaining(
-        &self,
-        partition: Partition,
-        from: i64,
-        now_ms: i64,
-    ) -> Option<Duration> {
+    pub(crate) fn remaining(&self, partition: Partition, from: i64, now_ms: i64) -> Option<Duration> {
         let stop = self.stops.get(&partition).filter(|(offset, _)| *offset == from)?;
         let until_ms = self.until_ms(partition, *stop, now_ms)?.unsigned_abs();
         Some(Duration::from_millis(
@@ -59,13 +54,7 @@ impl Holds {
     }
 
     /// Scans a rung up to the first record that it still holds. The queue's filter has already selected these records.
-    pub(in crate::queues) fn scan(
-        &mut self,
-        read: Read,
-        chunk: &Chunk,
-        records_max: usize,
-        now_ms: i64,
-    ) -> Scan {
+    pub(crate) fn scan(&mut self, read: Read, chunk: &Chunk, records_max: usize, now_ms: i64) -> Scan {
         let Read { partition, from, .. } = read;
         let mut scan = Scan { partition, from, to: chunk.to, removed: chunk.removed, ..Scan::default() };
         let mut before = from;

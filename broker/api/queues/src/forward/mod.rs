@@ -22,7 +22,7 @@ pub(crate) use self::checks::{Route, is_standby};
 pub(crate) use self::holds::EndedHolds;
 pub(super) use self::holds::Holds;
 pub(super) use self::report::findings;
-use crate::RequestContext;
+use crate::QueueContext;
 
 /// The forwarder's name as a receiver.
 pub(crate) const RECEIVER: &str = "(forwarder)";
@@ -32,19 +32,19 @@ pub(crate) const RECEIVER: &str = "(forwarder)";
 pub(crate) struct Forwarders(pub(crate) Mutex<BTreeMap<String, (String, u64)>>);
 
 impl Forwarders {
-    pub(super) fn report(&self, status: &mut Status, context: &RequestContext) {
+    pub(super) fn report(&self, status: &mut Status, context: &QueueContext) {
         if status.definition.forward_to().is_none() {
             return;
         }
         let forwarders = self.0.lock();
-        let recent = forwarders.get(&status.name).filter(|it| context.clock.now().mono_ms < it.1);
+        let recent = forwarders.get(&status.name).filter(|it| context.now().mono_ms < it.1);
         status.forward_error = Some(recent.map(|(error, _)| error.clone()).unwrap_or_default());
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     pub(crate) fn coordinates_queue(&self, queue: &str) -> bool {
-        self.queue_coordinator(queue).is_some_and(|node| Some(node) == self.views.node())
+        self.queue_coordinator(queue).is_some_and(|node| Some(node) == self.api.views().node())
     }
 
     /// Finds forwarding queues by their waiting topics, so that a cluster without any sends no requests. The statuses have
@@ -52,7 +52,7 @@ impl RequestContext {
     pub(crate) async fn forwarding_queues(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<Status> {
         let suffix = waiting_topic("");
         let mut lookups = Vec::new();
-        for topic in self.views.catalog().topics().filter(|topic| topic.partition_count() >= RUNGS) {
+        for topic in self.api.views().catalog().topics().filter(|topic| topic.partition_count() >= RUNGS) {
             let Some(queue) = topic.name.strip_suffix(&suffix).filter(|queue| is_wanted(queue)) else {
                 continue;
             };
@@ -63,7 +63,7 @@ impl RequestContext {
 
     /// Uses a list, because a coordinator confirms the absence of a named queue with its replicas.
     async fn forwarding_queue(&self, name: String) -> Option<Status> {
-        let home = self.views.catalog().coordinator_partition(&name)?.partition;
+        let home = self.api.views().catalog().coordinator_partition(&name)?.partition;
         let selection = Selection { prefix: name.clone(), limit: Some(1), ..Selection::default() };
         let (_, listed) = self.select(home, selection).await.ok()?;
         listed.statuses.into_iter().find(|it| it.name == name && it.definition.forward_to().is_some())

@@ -7,13 +7,13 @@ use caudal_proto::delay::waiting_topic;
 use caudal_proto::v1;
 
 use super::checks::{is_standby, waiting_topic_flaw};
-use crate::RequestContext;
-use crate::queues::describe::Logs;
-use crate::queues::limits::{FORWARD_CLOCK_MARGIN_MS, FORWARD_LATE_MS};
+use crate::QueueContext;
+use crate::describe::Logs;
+use crate::limits::{FORWARD_CLOCK_MARGIN_MS, FORWARD_LATE_MS};
 
-impl RequestContext {
+impl QueueContext {
     /// Completes the description of a forwarding queue, whose waiting records are not lag.
-    pub(in crate::queues) fn with_forwarding(
+    pub(crate) fn with_forwarding(
         &self,
         mut description: v1::QueueDescription,
         status: &Status,
@@ -28,7 +28,7 @@ impl RequestContext {
             forwarding.waiting = rungs.iter().map(|rung| rung.lag).sum();
         }
         if !is_standby(&status.definition) {
-            let now_ms = self.clock.now().wall_ms;
+            let now_ms = self.now().wall_ms;
             let of_rungs = rungs.iter().map(|it| overdue_ms(it, logs, now_ms, hold_ms(it.partition)));
             let of_inputs = inputs.iter().map(|it| overdue_ms(it, logs, now_ms, 0));
             let all: Vec<_> = of_rungs.chain(of_inputs).collect();
@@ -83,10 +83,7 @@ fn overdue_ms(progress: &v1::QueuePartition, logs: &Logs, now_ms: i64, hold_ms: 
 }
 
 /// These replace the findings about receivers and deliveries.
-pub(in crate::queues) fn findings(
-    status: &Status,
-    description: &v1::QueueDescription,
-) -> Vec<v1::QueueFinding> {
+pub(crate) fn findings(status: &Status, description: &v1::QueueDescription) -> Vec<v1::QueueFinding> {
     let Some(v1::QueueForwarding { target, waiting, late_ms, problem }) = &description.forwarding else {
         return Vec::new();
     };

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_api::Boxed;
+use caudal_broker_api::errors::{Failed, check_count, invalid};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Filter, Partition, Span, Status};
 use caudal_broker_state::Quota;
@@ -15,14 +17,13 @@ use caudal_proto::v1;
 use prost::Message;
 use tokio::time::timeout;
 
-use crate::errors::{Failed, check_count, invalid};
-use crate::queues::chunks::Read;
-use crate::queues::limits::{
+use crate::QueueContext;
+use crate::chunks::Read;
+use crate::limits::{
     CHUNK_BYTES, DESCRIBE_WAIT, WAITING_JOB_BYTES, WAITING_JOBS_DEFAULT, WAITING_JOBS_MAX,
     WAITING_PREVIEW_BYTES, WAITING_SCAN_BYTES, WAITING_SCAN_MS,
 };
-use crate::queues::positions::{END, end_of, partitions_of, topic_name};
-use crate::{Boxed, RequestContext};
+use crate::positions::{END, end_of, partitions_of, topic_name};
 
 const TOO_MANY: &str = "there are more waiting records than one request reads";
 const UNREADABLE: &str = "a partition could not be read; see `caudal cluster health`";
@@ -30,7 +31,7 @@ const UNREADABLE: &str = "a partition could not be read; see `caudal cluster hea
 /// The longest `TOPIC:PARTITION:OFFSET`.
 const SOURCE_BYTES_MAX: usize = 300;
 
-impl RequestContext {
+impl QueueContext {
     /// # Errors
     /// The queue does not exist, or the caller may not describe it or read its inputs and its waiting topic.
     pub fn list_waiting_jobs(
@@ -47,12 +48,12 @@ impl RequestContext {
                 None if definition.has_delays() => timer_name(&request.queue),
                 None => return Ok(v1::ListWaitingJobsResponse::default()),
             };
-            self.check(Right::topic(Operation::Read, &waiting_topic(&forwarder)))?;
+            self.api.check(Right::topic(Operation::Read, &waiting_topic(&forwarder)))?;
 
-            if let Some(slot) = self.slot() {
+            if let Some(slot) = self.api.slot() {
                 slot.builds(limit * WAITING_JOB_BYTES).await;
             }
-            let _turn = self.describing.take(self.caller.address).await;
+            let _turn = self.api.turn_to_describe().await;
             // The positions are read before the ends, so a job that moves meanwhile is found at least once.
             let status = self.status(&forwarder, true).await?;
             self.check_reader(status.definition.topics.iter())?;
@@ -63,7 +64,7 @@ impl RequestContext {
                 status,
                 earliest: Earliest { limit, jobs: BTreeMap::new(), has_more: false },
                 bytes: 0,
-                deadline_ms: self.clock.now().mono_ms + WAITING_SCAN_MS,
+                deadline_ms: self.now().mono_ms + WAITING_SCAN_MS,
             };
             let partial_reason = search.run().await.err().unwrap_or_default().to_owned();
 
@@ -72,14 +73,14 @@ impl RequestContext {
                 has_more: search.earliest.has_more,
                 partial_reason,
             };
-            self.security.charge(&self.caller, Quota::FetchBytes, response.encoded_len() as u64);
+            self.api.charge_quota(Quota::FetchBytes, response.encoded_len() as u64);
             Ok(response)
         })
     }
 }
 
 struct Search {
-    context: RequestContext,
+    context: QueueContext,
     status: Status,
     filter: Filter,
     earliest: Earliest,
@@ -121,7 +122,7 @@ impl Search {
         is_rung: bool,
     ) -> Result<(), &'static str> {
         while !offsets.is_empty() {
-            let left_ms = self.deadline_ms.saturating_sub(self.context.clock.now().mono_ms);
+            let left_ms = self.deadline_ms.saturating_sub(self.context.now().mono_ms);
             if left_ms == 0 || self.bytes >= WAITING_SCAN_BYTES {
                 return Err(TOO_MANY);
             }
@@ -147,7 +148,7 @@ impl Search {
                 }
             }
             offsets.start = chunk.to;
-            self.context.end_step().await;
+            self.context.api.end_step().await;
         }
         Ok(())
     }

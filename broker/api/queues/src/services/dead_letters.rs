@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::mismatched_reply;
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_queues::{Action, DeadRecord, DeadRecords, Definition, Leased, Outcome, Request, Span};
@@ -11,25 +14,22 @@ use caudal_proto::{partitioner, v1};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::RequestContext;
-use crate::access::Needs;
-use crate::errors::mismatched_reply;
-use crate::queues::dead_letters::{encode, headers, size};
-use crate::queues::limits::{DEAD_LETTER_HOPS_MAX, DEAD_LETTER_INTERVAL, DEAD_LETTER_RETRY, PATIENCE};
-use crate::queues::positions::topic_name;
-use crate::topics::topic_id_bytes;
+use crate::QueueContext;
+use crate::dead_letters::{encode, headers, size};
+use crate::limits::{DEAD_LETTER_HOPS_MAX, DEAD_LETTER_INTERVAL, DEAD_LETTER_RETRY, PATIENCE};
+use crate::positions::topic_name;
 
 /// Starts a task for each queue of this coordinator that has dead records, so that a blocked one delays no other.
-pub(super) async fn run(context: RequestContext) {
+pub(crate) async fn run(context: QueueContext) {
     let mut movers = JoinSet::new();
     loop {
         sleep(DEAD_LETTER_INTERVAL).await;
         while movers.try_join_next().is_some() {}
-        context.areas.queues.chunks.evict(context.clock.now().mono_ms, context.sizing());
+        context.memory.chunks.evict(context.now().mono_ms, context.api.sizing());
         for home in context.local_homes() {
             let dead = context.coordinate_here(Request::new("", Action::ListDead(home))).await;
             for queue in dead.map(|dead| dead.names).unwrap_or_default() {
-                context.areas.queues.movers.0.lock().entry(queue.clone()).or_insert_with(|| {
+                context.memory.movers.0.lock().entry(queue.clone()).or_insert_with(|| {
                     movers.spawn(Mover { context: context.clone(), queue, error: None }.run());
                     String::new()
                 });
@@ -39,7 +39,7 @@ pub(super) async fn run(context: RequestContext) {
 }
 
 struct Mover {
-    context: RequestContext,
+    context: QueueContext,
     queue: String,
     /// Why the current pass has left a record.
     error: Option<String>,
@@ -51,7 +51,7 @@ impl Mover {
     async fn run(mut self) {
         while let Ok(Some(moved)) = self.pass().await {
             let error = self.error.take().unwrap_or_default();
-            let before = self.context.areas.queues.movers.0.lock().insert(self.queue.clone(), error.clone());
+            let before = self.context.memory.movers.0.lock().insert(self.queue.clone(), error.clone());
             if !error.is_empty() && before.is_none_or(|before| before.is_empty()) {
                 tracing::warn!(queue = ?self.queue, "cannot write dead letters, and keeps trying: {error}");
             }
@@ -59,7 +59,7 @@ impl Mover {
                 sleep(DEAD_LETTER_RETRY).await;
             }
         }
-        self.context.areas.queues.movers.0.lock().remove(&self.queue);
+        self.context.memory.movers.0.lock().remove(&self.queue);
     }
 
     /// Tries each dead record once. Returns how many were moved; `None` if there were none to try.
@@ -76,7 +76,7 @@ impl Mover {
                 Ok(records) => {
                     moved += records.len();
                     for dead in &records {
-                        self.context.areas.queues.reasons.forget(&self.queue, dead.partition, dead.offset);
+                        self.context.memory.reasons.forget(&self.queue, dead.partition, dead.offset);
                     }
                     let written = Action::DeadLettered(DeadRecords { mark: dead.mark, records });
                     self.context.coordinate_here(Request::new(&self.queue, written)).await?;
@@ -95,8 +95,9 @@ impl Mover {
         definition: &Definition,
         dead: &[DeadRecord],
     ) -> Result<Vec<DeadRecord>, Refusal> {
-        let owner = self.context.as_owner(definition)?.needing(Needs::Topic(Operation::Write));
-        let target = owner.topic_by_name(&definition.rules.dead_letter_topic)?;
+        let owner = self.context.as_owner(definition)?;
+        let owner = owner.with(owner.api.needing(Needs::Topic(Operation::Write)));
+        let target = owner.api.topic_by_name(&definition.rules.dead_letter_topic)?;
         // A member of a share group can add a topic that the owner may not read.
         let mut readable = Vec::new();
         for of_topic in dead.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
@@ -126,7 +127,7 @@ impl Mover {
             };
             let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
             let owner = owner.clone();
-            writing.spawn(async move { (dead, owner.relay_produce(request, PATIENCE).await) });
+            writing.spawn(async move { (dead, owner.api.relay_produce(request, PATIENCE).await) });
         }
         for (dead, response) in writing.join_all().await {
             match response?.results.pop().and_then(|result| result.result) {
@@ -140,8 +141,7 @@ impl Mover {
 
     /// Omits a reason that does not fit, because a letter that is too large is retried forever.
     fn add_reason(&self, (dead, record): &mut Letter, limit: usize) {
-        let Some(reason) = self.context.areas.queues.reasons.get(&self.queue, dead.partition, dead.offset)
-        else {
+        let Some(reason) = self.context.memory.reasons.get(&self.queue, dead.partition, dead.offset) else {
             return;
         };
         record.headers.push(v1::RecordHeader {

@@ -34,7 +34,7 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
 
 async fn describe_group(kafka: &Kafka, name: &str, partitions_left: &mut usize) -> Result<Group, ShareError> {
     check_coordinator(kafka, name)?;
-    let epoch = i32::try_from(kafka.context.queue(name).await?.revision).unwrap_or(i32::MAX);
+    let epoch = i32::try_from(kafka.queues().queue(name).await?.revision).unwrap_or(i32::MAX);
     let mut members = Vec::new();
     for member in kafka.share_groups.members.list(name, now_ms(kafka)) {
         members.push(describe_member(kafka, &member, partitions_left));
@@ -79,7 +79,7 @@ fn state(members: usize) -> ByteString {
 /// The queues that this broker coordinates.
 pub(crate) async fn list(kafka: &Kafka) -> Vec<list_groups::Group> {
     let queues =
-        kafka.context.local_queues(false).await.into_iter().filter_map(|description| description.queue);
+        kafka.queues().local_queues(false).await.into_iter().filter_map(|description| description.queue);
     let group = |queue: v1::Queue| list_groups::Group {
         group_state: state(kafka.share_groups.members.count(&queue.name, now_ms(kafka))),
         group_id: queue.name.into(),
@@ -92,7 +92,7 @@ pub(crate) async fn list(kafka: &Kafka) -> Vec<list_groups::Group> {
 pub(crate) async fn delete(kafka: &Kafka, name: &str) -> Result<(), ShareError> {
     check_empty(kafka, name).await?;
     kafka
-        .context
+        .queues()
         .delete_queue(v1::DeleteQueueRequest { queue: name.to_owned(), validate_only: false })
         .await?;
     Ok(())
@@ -104,7 +104,7 @@ pub(super) async fn check_empty(kafka: &Kafka, name: &str) -> Result<(), ShareEr
     check_coordinator(kafka, name)?;
     if kafka.share_groups.members.count(name, now_ms(kafka)) == 0 {
         let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
-        match kafka.context.describe_one_queue(request).await.map_err(ShareError::from) {
+        match kafka.queues().describe_one_queue(request).await.map_err(ShareError::from) {
             Ok(description) if !description.receivers.is_empty() => {}
             Err(error) if error.code != ErrorCode::GROUP_ID_NOT_FOUND => return Err(error),
             _ => return Ok(()),

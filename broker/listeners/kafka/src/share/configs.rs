@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytestring::ByteString;
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::errors::{Failed, shown};
-use caudal_broker_api::queues::defaults;
+use caudal_broker_api_queues::defaults;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::describe_configs::{Config, Resource, ResourceResult, Synonym};
 use caudal_kafka::messages::{alter_configs, incremental_alter_configs};
@@ -64,7 +64,7 @@ pub(crate) async fn describe(kafka: &Kafka, resource: &Resource, with_synonyms: 
 
 async fn settings(kafka: &Kafka, group: &str) -> Result<v1::Queue, ShareError> {
     kafka.context.check(Right::group(Operation::DescribeConfigs, group))?;
-    match kafka.context.queue(group).await {
+    match kafka.queues().queue(group).await {
         Err(failed) if is_missing(&failed) => {
             Ok(v1::Queue { defaults: defaults(true).into_iter().collect(), ..Default::default() })
         }
@@ -76,7 +76,7 @@ async fn settings(kafka: &Kafka, group: &str) -> Result<v1::Queue, ShareError> {
 /// The names of all queues that the caller may see.
 pub(crate) async fn list(kafka: &Kafka) -> Vec<String> {
     let response =
-        kafka.context.list_queues(v1::ListQueuesRequest { with_lag: false }).await.unwrap_or_default();
+        kafka.queues().list_queues(v1::ListQueuesRequest { with_lag: false }).await.unwrap_or_default();
     response.queues.into_iter().filter_map(|description| Some(description.queue?.name)).collect()
 }
 
@@ -105,11 +105,11 @@ pub(crate) async fn alter(
     changes: &[incremental_alter_configs::Config],
     validate_only: bool,
 ) -> Result<(), ShareError> {
-    let context = &kafka.context;
-    context.end_step().await;
-    context.check(Right::group(Operation::AlterConfigs, group))?;
+    kafka.context.end_step().await;
+    kafka.context.check(Right::group(Operation::AlterConfigs, group))?;
     let request = v1::AlterQueueRequest { queue: group.to_owned(), validate_only, ..alteration(changes)? };
-    match context.alter_queue(request.clone()).await {
+    let queues = kafka.queues();
+    match queues.alter_queue(request.clone()).await {
         Err(failed) if request.set.is_empty() && (is_missing(&failed) || cannot_be_queue(&failed)) => {
             return Ok(());
         }
@@ -119,9 +119,9 @@ pub(crate) async fn alter(
     let (queue, settings) = (group.to_owned(), request.set.clone());
     let create =
         v1::CreateQueueRequest { queue, settings, share_group: true, validate_only, ..Default::default() };
-    match context.create_queue(create).await {
+    match queues.create_queue(create).await {
         // A member has joined in the meantime.
-        Err(failed) if failed.error().reason() == Reason::QueueExists => context.alter_queue(request).await?,
+        Err(failed) if failed.error().reason() == Reason::QueueExists => queues.alter_queue(request).await?,
         result => result?,
     };
     Ok(())

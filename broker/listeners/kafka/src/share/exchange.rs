@@ -5,8 +5,8 @@ use std::mem::take;
 use std::ops::Range;
 
 use bytes::Bytes;
-use caudal_broker_api::queues::{receiver_token, receiver_token_up_to};
 use caudal_broker_api::topics::{PartitionId, TopicId};
+use caudal_broker_api_queues::{receiver_token, receiver_token_up_to};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::share_acknowledge::{AcknowledgementBatch, Topic};
 use caudal_kafka::messages::share_fetch::{AcquiredRecords, PartitionResult, Request};
@@ -82,7 +82,7 @@ impl<'a> Exchange<'a> {
         if self.settlements.is_empty() {
             return Ok(());
         }
-        match self.kafka.context.settle(self.session.settle_request(take(&mut self.settlements))).await {
+        match self.kafka.queues().settle(self.session.settle_request(take(&mut self.settlements))).await {
             Ok(response) => self.note_failures(&response.failures),
             Err(failed) => self.fail_all(failed.into(), &[])?,
         }
@@ -103,7 +103,7 @@ impl<'a> Exchange<'a> {
         }
         self.settlements.extend(new.iter().map(|id| release(receiver_token(&self.session.group, **id))));
         let receive = self.receive_request(request, &readable);
-        let response = match self.kafka.context.receive(receive).await {
+        let response = match self.kafka.queues().receive(receive).await {
             Ok(received) => received.response,
             Err(failed) => return self.fail_all(failed.into(), &readable),
         };

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::check_count;
 use caudal_broker_api::groups::group_name;
-use caudal_broker_api::queues::{keys, setting};
 use caudal_broker_api::topics::{PartitionId, TopicId};
+use caudal_broker_api_queues::{keys, setting};
 use caudal_kafka::messages::share_acknowledge;
 use caudal_kafka::messages::share_fetch::{PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::{Api, ErrorCode, RequestHeader};
@@ -76,7 +76,7 @@ async fn handle(kafka: &Kafka, api: Api, request: &Request) -> Result<Response, 
         update_partitions(session, request)?;
     }
     if request.is_renew_ack || session.lock_ms == 0 {
-        let queue = kafka.context.queue(group).await?;
+        let queue = kafka.queues().queue(group).await?;
         session.lock_ms = setting(&queue, keys::LEASE_MS).parse().unwrap_or_default();
     }
     // Above its quota a client can still acknowledge. The response has the throttle time.

@@ -54,7 +54,7 @@ async fn handle(kafka: &Kafka, header: &RequestHeader, request: &Request) -> Res
             return Err(ShareError::invalid("a member must subscribe to a topic when it joins"));
         }
         JOIN => v1::Queue::default(),
-        _ => context.queue(group).await?,
+        _ => kafka.queues().queue(group).await?,
     };
     let known = members.get(group, id, now_ms(kafka));
     let topics = match (names, &known) {
@@ -67,11 +67,11 @@ async fn handle(kafka: &Kafka, header: &RequestHeader, request: &Request) -> Res
     for topic in &topics {
         context.check(Right::topic(Operation::Read, topic))?;
     }
-    context.note_share_subscription(&queue, &topics);
+    kafka.queues().note_share_subscription(&queue, &topics);
     let mut assigned = existing(context, &topics);
     if previous_epoch == JOIN || !assigned.iter().all(is_in(&queue)) {
         // The start offsets are stored before the member learns of the partitions.
-        let queue = context.join_share_group(group, &topics).await?;
+        let queue = kafka.queues().join_share_group(group, &topics).await?;
         assigned.retain(is_in(&queue));
     }
     let epoch = epoch_of(&topics, &assigned);

@@ -60,7 +60,7 @@ async fn describe_group(
     topics: Option<Vec<describe::Topic>>,
 ) -> Result<Vec<describe::TopicResult>, ShareError> {
     let request = v1::DescribeQueueRequest { queue: group.to_owned(), with_finished: false };
-    let description = match kafka.context.describe_one_queue(request).await.map_err(ShareError::from) {
+    let description = match kafka.queues().describe_one_queue(request).await.map_err(ShareError::from) {
         Err(error) if error.code == ErrorCode::GROUP_ID_NOT_FOUND => v1::QueueDescription::default(),
         result => result?,
     };
@@ -138,11 +138,11 @@ async fn seek(kafka: &Kafka, request: alter::Request) -> Result<Vec<alter::Topic
     let results = kafka.context.steps().map(request.topics, result).await;
     if !offsets.is_empty() {
         let topics: BTreeSet<_> = offsets.iter().map(|offset| offset.topic.clone()).collect();
-        let queue = kafka.context.join_share_group(&request.group_id, &Vec::from_iter(topics)).await?.name;
+        let queue = kafka.queues().join_share_group(&request.group_id, &Vec::from_iter(topics)).await?.name;
         let to = Some(v1::QueuePosition {
             to: Some(v1::queue_position::To::Offsets(v1::QueueOffsets { offsets })),
         });
-        kafka.context.seek_queue(v1::SeekQueueRequest { queue, to, validate_only: false }).await?;
+        kafka.queues().seek_queue(v1::SeekQueueRequest { queue, to, validate_only: false }).await?;
     }
     Ok(results)
 }
@@ -158,7 +158,7 @@ async fn remove_topics(
 ) -> Result<Vec<delete::TopicResult>, ShareError> {
     check_count("topics", request.topics.len(), ITEMS_PER_REQUEST_MAX)?;
     check_empty(kafka, &request.group_id).await?;
-    let queue = kafka.context.queue(&request.group_id).await?;
+    let queue = kafka.queues().queue(&request.group_id).await?;
     let (has_offsets, mut removed) = (is_in(&queue), BTreeSet::new());
     let mut remove = |name: &str| {
         let topic = find_topic(kafka, name)?;
@@ -177,7 +177,7 @@ async fn remove_topics(
     if !removed.is_empty() {
         let (queue, remove_topics) = (queue.name.clone(), Vec::from_iter(removed));
         kafka
-            .context
+            .queues()
             .alter_queue(v1::AlterQueueRequest { queue, remove_topics, ..Default::default() })
             .await?;
     }

@@ -112,7 +112,7 @@ pub(super) async fn close(kafka: &Kafka, slot: &mut Option<Box<Session>>) {
     let held: Vec<_> =
         session.partitions.values().filter_map(|it| it.delivered.clone().map(release)).collect();
     if !held.is_empty()
-        && let Err(failed) = kafka.context.settle(session.settle_request(held)).await
+        && let Err(failed) = kafka.queues().settle(session.settle_request(held)).await
     {
         let why = failed.error().message;
         tracing::debug!(

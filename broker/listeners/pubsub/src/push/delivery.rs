@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_broker_api::RequestContext;
-use caudal_broker_api::queues::{keys, setting};
+use caudal_broker_api_queues::{QueueContext, keys, setting};
 use caudal_proto::v1::{self, Outcome};
 use prost::Message;
 use tokio::time::timeout;
@@ -23,7 +22,7 @@ use crate::message::from_record;
 pub(super) struct Delivery {
     pub(super) shared: Arc<Shared>,
     pub(super) endpoint: Arc<Endpoint>,
-    pub(super) owner: RequestContext,
+    pub(super) owner: QueueContext,
     /// As it was before the lease.
     pub(super) queue: v1::Queue,
 }
@@ -86,7 +85,8 @@ impl Delivery {
         let admitted = async {
             let permit =
                 self.shared.requests.acquire(self.owner.caller_name(), &self.queue.name, weight).await;
-            (self.shared.context.queue(&self.queue.name).await.ok()? == self.queue).then_some(permit)
+            (QueueContext::new(&self.shared.context).queue(&self.queue.name).await.ok()? == self.queue)
+                .then_some(permit)
         };
         let _permit = timeout(PERMIT_WAIT, admitted).await.ok()??;
         let mut content = from_record(message.partition, message.record.clone());

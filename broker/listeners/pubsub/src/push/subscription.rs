@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_broker_api::queues::Received;
+use caudal_broker_api_queues::{QueueContext, Received};
 use caudal_proto::v1;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -87,14 +87,14 @@ impl Subscription {
 
     /// Starts the deliveries of one lease. Returns whether this is still a push subscription.
     async fn receive(&mut self) -> Result<bool, Failure> {
-        let queue = self.shared.context.queue(&self.name).await.map_err(|failed| failed.error().message)?;
+        let queues = QueueContext::new(&self.shared.context);
+        let queue = queues.queue(&self.name).await.map_err(|failed| failed.error().message)?;
         let Some(url) = queue.annotations.get(ENDPOINT) else { return Ok(false) };
         if *url != self.endpoint.url {
             self.deliveries.detach_all();
             (self.endpoint, self.pace) = (Arc::new(Endpoint::new(url)), Pace::START);
         }
-        let owner =
-            self.shared.context.as_queue_owner(&self.name).await.map_err(|failed| failed.error().message)?;
+        let owner = queues.as_queue_owner(&self.name).await.map_err(|failed| failed.error().message)?;
         // Nothing is leased while the broker is at its limit, but an idle subscription holds no permit.
         drop(self.shared.requests.acquire(owner.caller_name(), &self.name, 1).await);
         let request = v1::ReceiveRequest {

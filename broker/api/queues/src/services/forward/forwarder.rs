@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::errors::{mismatched_reply, partition_error};
 use caudal_broker_queues::{Action, Definition, Partition, Request};
 use caudal_broker_state::{Quota, Topic};
 use caudal_proto::v1::{self, Outcome, Reason};
@@ -10,22 +11,21 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::jobs::{Destination, Job};
-use crate::RequestContext;
-use crate::errors::{mismatched_reply, partition_error};
-use crate::queues::dead_letters::{encode, size};
-use crate::queues::forward::{RECEIVER, Route};
-use crate::queues::limits::{
+use crate::QueueContext;
+use crate::dead_letters::{encode, size};
+use crate::forward::{RECEIVER, Route};
+use crate::limits::{
     FORWARD_INTERVAL, FORWARD_LEASES_MAX, FORWARD_TICK_MS, FORWARD_WAIT, FORWARD_WRITES_MAX, LEASE_BYTES_MAX,
     LEASE_RECORDS_MAX,
 };
-use crate::queues::positions::{END, topic_of};
+use crate::positions::{END, topic_of};
 
 /// A topic that rejects a record for one of these reasons would always do so.
 const PERMANENT: [Reason; 4] =
     [Reason::MessageTooLarge, Reason::BatchInflatesTooLarge, Reason::KeyRequired, Reason::SchemaViolation];
 
 /// Returns when the queue is deleted, or has another coordinator.
-pub(super) async fn run(context: &RequestContext, queue: &str) {
+pub(super) async fn run(context: &QueueContext, queue: &str) {
     // Each destination has its own task, so that a partition without a leader does not delay the others.
     let mut writes = JoinSet::new();
     let mut lease = Vec::new();
@@ -54,7 +54,7 @@ pub(super) async fn run(context: &RequestContext, queue: &str) {
             Ok(received) => {
                 lease = received.response.leased;
                 // A receiver above its quota gets no error, only no records.
-                if lease.is_empty() && route.owner.quota_delay(Quota::FetchBytes).is_some() {
+                if lease.is_empty() && route.owner.api.quota_delay(Quota::FetchBytes).is_some() {
                     context.note_forward_error(
                         queue,
                         "its owner is above the quota of fetched bytes".to_owned(),
@@ -74,7 +74,7 @@ pub(super) async fn run(context: &RequestContext, queue: &str) {
 }
 
 /// Returns unused records to the queue, so that they need not wait for their lease to expire.
-async fn give_back(context: &RequestContext, queue: &str, lease: Vec<v1::LeasedRecords>) {
+async fn give_back(context: &QueueContext, queue: &str, lease: Vec<v1::LeasedRecords>) {
     let mut unused = Vec::new();
     for leased in lease {
         for span in &leased.spans {
@@ -85,7 +85,7 @@ async fn give_back(context: &RequestContext, queue: &str, lease: Vec<v1::LeasedR
     settle(context, queue, unused).await;
 }
 
-async fn local_definition(context: &RequestContext, queue: &str) -> Option<Definition> {
+async fn local_definition(context: &QueueContext, queue: &str) -> Option<Definition> {
     let response = context.coordinate_here(Request::new(queue, Action::Get(()))).await.ok()?;
     response.definition.filter(|it| it.forward_to().is_some() && context.coordinates_queue(queue))
 }
@@ -121,7 +121,7 @@ fn settlement(token: &bytes::Bytes, offset: i64, outcome: Outcome) -> v1::Settle
 }
 
 /// If this fails, the leases expire, and the records are copied again.
-async fn settle(context: &RequestContext, queue: &str, settlements: Vec<v1::Settlement>) {
+async fn settle(context: &QueueContext, queue: &str, settlements: Vec<v1::Settlement>) {
     if settlements.is_empty() {
         return;
     }
@@ -170,7 +170,7 @@ impl Route {
     /// Records that wait for a leader would use up the leases that other partitions need. A write with a short timeout could
     /// repeat them, so a lookup decides in doubt.
     async fn check_leader(&self, partition: Partition) -> Result<(), v1::PartitionError> {
-        if self.owner.views.leader(partition.into()).0.is_some_and(|node| self.owner.is_up(node)) {
+        if self.owner.api.views().leader(partition.into()).0.is_some_and(|node| self.owner.api.is_up(node)) {
             return Ok(());
         }
         let mut logs = self.owner.logs(&[(partition, END)], Duration::from_millis(FORWARD_TICK_MS)).await;
@@ -188,7 +188,7 @@ impl Route {
             data: Some(data.map_err(|refusal| partition_error(&refusal))?),
         };
         let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
-        let response = self.owner.relay_produce(request, FORWARD_WAIT).await;
+        let response = self.owner.api.relay_produce(request, FORWARD_WAIT).await;
         match response.map_err(|refusal| partition_error(&refusal))?.results.pop().and_then(|it| it.result) {
             Some(v1::produce_result::Result::Receipt(_)) => Ok(()),
             Some(v1::produce_result::Result::Error(error)) => Err(error),

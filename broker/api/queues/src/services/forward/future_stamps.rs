@@ -9,26 +9,26 @@ use caudal_proto::delay::{RUNGS, waiting_topic};
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::time::sleep;
 
-use crate::RequestContext;
-use crate::queues::limits::{FORWARD_CLOCK_CHECK_INTERVAL, FORWARD_CLOCK_MARGIN_MS, FORWARD_WAIT};
+use crate::QueueContext;
+use crate::limits::{FORWARD_CLOCK_CHECK_INTERVAL, FORWARD_CLOCK_MARGIN_MS, FORWARD_WAIT};
 
-pub(super) async fn run(context: &RequestContext, queue: &str) {
+pub(super) async fn run(context: &QueueContext, queue: &str) {
     loop {
         check(context, queue).await;
         sleep(FORWARD_CLOCK_CHECK_INTERVAL).await;
     }
 }
 
-async fn check(context: &RequestContext, queue: &str) {
-    let Some(topic) = context.topic_id(&waiting_topic(queue)) else { return };
-    let future = At::TimestampMs(context.clock.now().wall_ms + FORWARD_CLOCK_MARGIN_MS);
+async fn check(context: &QueueContext, queue: &str) {
+    let Some(topic) = context.api.topic_id(&waiting_topic(queue)) else { return };
+    let future = At::TimestampMs(context.now().wall_ms + FORWARD_CLOCK_MARGIN_MS);
     let lookups: Vec<_> =
         (0..RUNGS).map(|number| (Partition { topic: topic.into(), number }, future)).collect();
 
     // A rung without a leader is left to the next check.
     for ((rung, _), found) in lookups.iter().zip(context.logs(&lookups, FORWARD_WAIT).await) {
         if found.error.is_none() && found.offset >= 0 {
-            context.areas.queues.ended_holds.end_before(queue, *rung, found.offset);
+            context.memory.ended_holds.end_before(queue, *rung, found.offset);
         }
     }
 }

@@ -8,7 +8,7 @@ use caudal_proto::delay::{self, DELIVER_AT, DUE_HEADER, FORWARD_DELAY_MS, SOURCE
 use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
 use caudal_proto::{partitioner, v1};
 
-use crate::queues::forward::Route;
+use crate::forward::Route;
 
 /// A leased record.
 pub(super) struct Job {
@@ -41,7 +41,7 @@ fn text_header<'a>(record: &'a v1::Record, key: &str) -> Option<&'a str> {
 impl Route {
     /// Groups the records of a lease by destination. `turn` spreads the records that nothing ties to a partition.
     pub(super) fn sort(&self, lease: Vec<v1::LeasedRecords>, turn: u16) -> BTreeMap<Destination, Vec<Job>> {
-        let now_ms = self.owner.clock.now().wall_ms;
+        let now_ms = self.owner.now().wall_ms;
         let mut sorted = BTreeMap::<_, Vec<Job>>::new();
         for v1::LeasedRecords { topic, partition, token, records, .. } in lease {
             let rung = (*topic == *self.waiting.name).then_some(partition);
@@ -106,7 +106,7 @@ impl Route {
     /// The partition that the producer chose, if its topic has `count` partitions too.
     fn source_partition(&self, record: &v1::Record, count: i32) -> Option<i32> {
         let mut source = text_header(record, SOURCE_HEADER)?.split(':');
-        let topic = self.owner.views.topic_by_name(source.next()?)?;
+        let topic = self.owner.api.views().topic_by_name(source.next()?)?;
         let partition = source.next()?.parse().ok()?;
         (topic.partition_count() == count && (0..count).contains(&partition)).then_some(partition)
     }

@@ -9,13 +9,13 @@ mod trim;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::RequestContext;
-use crate::queues::limits::{FORWARD_ERROR_MS, FORWARD_INTERVAL};
+use crate::QueueContext;
+use crate::limits::{FORWARD_ERROR_MS, FORWARD_INTERVAL};
 
 /// Starts a forwarder for each forwarding queue that this broker coordinates.
-pub(super) async fn run(context: RequestContext) {
+pub(crate) async fn run(context: QueueContext) {
     let mut tasks = JoinSet::new();
-    let running = &context.areas.queues.forwarders.0;
+    let running = &context.memory.forwarders.0;
     loop {
         sleep(FORWARD_INTERVAL).await;
         while tasks.try_join_next().is_some() {}
@@ -31,18 +31,18 @@ pub(super) async fn run(context: RequestContext) {
                     () = trim::run(&context, &status.name) => {}
                     () = future_stamps::run(&context, &status.name) => {}
                 }
-                context.areas.queues.ended_holds.forget(&status.name);
-                context.areas.queues.forwarders.0.lock().remove(&status.name);
+                context.memory.ended_holds.forget(&status.name);
+                context.memory.forwarders.0.lock().remove(&status.name);
             });
         }
     }
 }
 
-impl RequestContext {
+impl QueueContext {
     /// Keeps an error for descriptions, and logs the first of a series.
     fn note_forward_error(&self, queue: &str, error: String) {
-        let now_ms = self.clock.now().mono_ms;
-        if let Some(last) = self.areas.queues.forwarders.0.lock().get_mut(queue) {
+        let now_ms = self.now().mono_ms;
+        if let Some(last) = self.memory.forwarders.0.lock().get_mut(queue) {
             if last.1 <= now_ms {
                 tracing::warn!(queue = ?queue, "cannot forward records, and keeps trying: {error}");
             }

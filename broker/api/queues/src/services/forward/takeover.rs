@@ -2,15 +2,15 @@
 
 use caudal_broker_queues::{Action, Exchange, Outcome, Request, Settlement, Span, Status};
 
-use crate::RequestContext;
-use crate::queues::forward::RECEIVER;
-use crate::queues::limits::FORWARD_TAKEOVER_MS;
+use crate::QueueContext;
+use crate::forward::RECEIVER;
+use crate::limits::FORWARD_TAKEOVER_MS;
 
 /// Called before this forwarder leases anything, so every lease is a predecessor's. If it fails, the leases expire.
 ///
 /// The predecessor may still run, after a planned change of the coordinator. The records are released with a delay, during which
 /// the queue accepts its late acknowledgements, so that they are not copied twice.
-pub(super) async fn release_leases(context: &RequestContext, queue: &str) {
+pub(super) async fn release_leases(context: &QueueContext, queue: &str) {
     let Ok(Status { counts, partitions, .. }) = context.status(queue, false).await else { return };
     if counts.leased == 0 {
         return;

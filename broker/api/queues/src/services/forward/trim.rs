@@ -2,22 +2,22 @@
 //!
 //! Rungs are trimmed to the positions of one interval ago, because a backup or a standby may still need what lies after those.
 
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::Failed;
 use caudal_broker_base::rights::Operation;
 use caudal_proto::delay::RUNGS;
 use caudal_proto::v1;
 use caudal_proto::v1::trim_topic_request::Before;
 use tokio::time::sleep;
 
-use crate::RequestContext;
-use crate::access::Needs;
-use crate::errors::Failed;
-use crate::queues::forward::Route;
-use crate::queues::limits::{TRIM_CHECK_INTERVAL, TRIM_INTERVAL_MS};
+use crate::QueueContext;
+use crate::forward::Route;
+use crate::limits::{TRIM_CHECK_INTERVAL, TRIM_INTERVAL_MS};
 
 /// The queue's annotation with the waiting topic's id, a time, and the position in each rung at that time. Spaces separate them.
 const POSITIONS: &str = "caudal.forward.trim";
 
-pub(super) async fn run(context: &RequestContext, queue: &str) {
+pub(super) async fn run(context: &QueueContext, queue: &str) {
     loop {
         if let Err(failed) = trim_if_due(context, queue).await {
             tracing::warn!(queue = ?queue, "cannot trim the waiting topic, and will retry: {}", failed.error().message);
@@ -26,7 +26,7 @@ pub(super) async fn run(context: &RequestContext, queue: &str) {
     }
 }
 
-async fn trim_if_due(context: &RequestContext, queue: &str) -> Result<(), Failed> {
+async fn trim_if_due(context: &QueueContext, queue: &str) -> Result<(), Failed> {
     let status = context.status(queue, false).await?;
     let Ok(route) = context.forward_route(queue, &status.definition) else { return Ok(()) };
     // After a restore, the annotation is about another topic, and does not count.
@@ -34,7 +34,7 @@ async fn trim_if_due(context: &RequestContext, queue: &str) -> Result<(), Failed
     let noted = status.definition.annotations.get(POSITIONS).and_then(|it| it.strip_prefix(&annotation));
     let mut noted = noted.unwrap_or_default().split_whitespace().map(|it| it.parse::<i64>().unwrap_or(0));
     let noted_ms = noted.next().unwrap_or(status.definition.created_ms);
-    let now = context.clock.now();
+    let now = context.now();
     let is_due = noted_ms <= now.ago(TRIM_INTERVAL_MS);
     // A time far in the future comes from a wrong clock, and is replaced.
     if !is_due && noted_ms <= now.wall_ms + TRIM_INTERVAL_MS {
@@ -65,7 +65,7 @@ async fn trim(route: &Route, rung: i32, before: i64) -> Result<(), Failed> {
         before: Some(Before::BeforeOffset(before)),
         validate_only: false,
     };
-    let owner = route.owner.needing(Needs::Topic(Operation::Delete));
+    let owner = route.owner.api.needing(Needs::Topic(Operation::Delete));
     match owner.trim_topic(request).await?.results.pop().and_then(|result| result.error) {
         Some(error) => Err(Failed::Partition(Box::new(error), format!("{}:{rung}", route.waiting.name))),
         None => Ok(()),
