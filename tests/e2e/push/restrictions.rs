@@ -50,7 +50,7 @@ async fn a_certificate_from_an_unknown_ca_is_rejected() {
     let webhook = Webhook::start(Some(Arc::new(tls.unwrap()).into())).await;
     let (stage, client) = start(&webhook.setting()).await;
     client.subscribe(subscription(&webhook.url("/").replace("http:", "https:"))).await.unwrap();
-    assert_undelivered(&client, &stage.broker, &webhook, "TLS handshake").await;
+    assert_undelivered(&client, &stage.broker, &webhook, "not from a trusted CA").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker::ids::PartitionId;
 use caudal_broker::node::Input;
-use caudal_broker::node::demotion::{Assessment, Observation, Verdict};
+use caudal_broker::node::demotion::{Assessment, Observation};
 use caudal_broker::shard::ShardInput;
 use caudal_broker::shard::cleaner::KeyMapConfig;
 use caudal_harness::lying_fs::Crash;
@@ -16,7 +16,6 @@ use super::faults::Fault;
 use super::process::Process;
 use crate::agreement::partitions;
 use crate::broker::{Broker, SHARDS};
-use crate::hosts::node;
 use crate::network::Letter;
 use crate::transactions::cluster::Cluster;
 use crate::world::World;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::agreement::catalog;
-use caudal_broker::state::LEVEL;
+use caudal_broker::state::{LEVEL, Request};
 
 /// A level that no release knows: nothing of it is written here.
 const NEXT: u32 = LEVEL + 1;

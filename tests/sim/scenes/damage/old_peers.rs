@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::scene::{Part, Scene};
-use super::*;
 
 #[test]
 fn what_an_old_peer_says_it_lacks_is_not_lost() {
