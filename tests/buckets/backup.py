@@ -66,7 +66,7 @@ def runs_are_added_pruned_and_restored(site: Site) -> None:
     assert site.ok(f"backup create {url}")["copied_records"] == 10
     assert site.ok(f"backup prune {url} --keep-runs 1 --dry-run")["files"] == 3
     assert site.ok(f"backup verify {url}")["records"] == 210
-    assert [site.ok(f"backup prune {url} --keep-runs 1")["files"] for _ in range(2)] == [3, 0]
+    assert [site.ok(f"backup prune {url} --keep-runs 1 --yes")["files"] for _ in range(2)] == [3, 0]
     site.produce("orders", 1)
     assert site.ok(f"backup create {url}")["copied_records"] == 1
     assert [run["run"] for run in site.ok(f"backup list {url}")["runs"]] == [2, 3]

@@ -126,7 +126,7 @@ async fn every_run_of_a_backup_is_restored_and_another_run_is_added() {
         for (run, expected) in [(1, &states[0]), (2, &states[1]), (4, &expected)] {
             restore(directory, &format!("run-{run}"), run, expected).await;
         }
-        backup(&source, directory, "prune --keep-runs 1");
+        backup(&source, directory, "prune --keep-runs 1 --yes");
         restore(directory, "pruned", 4, &expected).await;
     }
 }

@@ -58,7 +58,7 @@ async fn write(directory: &Path) -> Value {
     add_version(&site, &[ID, NOTE]).await;
     produce(&site, r#"{"id": 3, "note": "gift"}"#);
     backup(&site, directory, "create");
-    let pruned = backup(&site, directory, "prune --keep-runs 2");
+    let pruned = backup(&site, directory, "prune --keep-runs 2 --yes");
     assert_includes(&pruned, &json!({"removed_runs": [1], "removed_topics": ["deleted"]}));
     json!([second, state(&site).await])
 }

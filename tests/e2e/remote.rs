@@ -15,7 +15,7 @@ fn a_topic_whose_tiering_was_disabled_does_not_block_the_others() {
     let old = site.start(1);
     create(&old, "orders", 0..5);
     let directory = site.path(&format!("store/topics/{}", create(&old, "disabled", 5..8)));
-    old.ok("topic alter disabled --set remote.storage.enable=false --set remote.log.delete.on.disable=true");
+    old.ok("topic alter --yes disabled --set remote.storage.enable=false --set remote.log.delete.on.disable=true");
     assert_stderr(&old, "topic alter disabled --set cleanup.policy=compact", 1, "cannot be compacted");
     let is_disabled = |path: &PathBuf| {
         serde_json::from_slice::<Value>(&fs::read(path).unwrap_or_default())

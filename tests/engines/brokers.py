@@ -28,7 +28,7 @@ class Brokers(Cluster):
         self.must("topic", "create", topic, "-p", str(partitions), "-r", "3")
 
     def alter(self, topic, settings):
-        self.must("topic", "alter", topic, *flags("--set", settings))
+        self.must("topic", "alter", "--yes", topic, *flags("--set", settings))
 
     def config(self, topic):
         """The settings of a topic as text, and its `replication.factor`."""

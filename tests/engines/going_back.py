@@ -93,7 +93,7 @@ def write(caudal: Cluster) -> None:
     # One aborted record remains. The timestamp limit would have rejected the records, so it comes after them.
     caudal.must("topic", "trim", "orders", "--before-offset", str(TRIMMED), "--yes")
     for topic in KEPT:
-        caudal.must("topic", "alter", topic, *flags("--set", SETTINGS[topic][1]))
+        caudal.must("topic", "alter", "--yes", topic, *flags("--set", SETTINGS[topic][1]))
     for group in ("drained", "connect-sink"):
         caudal.must("consume", "orders", "-g", group, "-n", str(COUNT))
     caudal.must("consume", "orders", "-g", "lagging", "-n", str(READ_BY_LAGGING))

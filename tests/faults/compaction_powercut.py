@@ -82,7 +82,7 @@ def control(broker, disk):
     keyed.Producer(broker, table, FIRST_RECORDS // 4).finish()
     disk.sync()
     written = min(keyed.files(broker, "*/*.log"))
-    broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
+    broker.must("topic", "alter", "--yes", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
     broker.wait_until("the first segment is removed", lambda: not os.path.exists(written), interval=0.01)
     cut(broker, disk, True)
     disk.power_on()

@@ -121,7 +121,7 @@ def run(broker, disk, history):
     broker.must("topic", "delete", "deleted", "--yes")
     after(broker, history, "a topic deleted")
     fill(disk, 0)
-    broker.must("topic", "alter", "shortened", "--set", "retention.bytes=1MiB")
+    broker.must("topic", "alter", "--yes", "shortened", "--set", "retention.bytes=1MiB")
     after(broker, history, "retention shortened")
 
     os.remove(filler)
@@ -217,7 +217,7 @@ def run_compacted(broker, disk, history):
         if producer.child.poll() is not None:
             raise Broken("the full disk did not hold the producer back, so cleaning has nothing to prove")
         print(f"full after {table.acknowledged} keyed records; reads of another topic go on: {clients.scan(broker, history)} read")
-        broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
+        broker.must("topic", "alter", "--yes", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
         producer.finish()
     finally:
         producer.kill()

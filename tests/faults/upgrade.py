@@ -61,7 +61,7 @@ def manage(cluster, number):
         return cluster.must("--timeout", f"{PATIENCE}s", *words, stdin=stdin)
 
     must("topic", "create", topic, "-p", "3", "-r", "3", "-c", next(cluster.topic_settings))
-    must("topic", "alter", topic, "--set", "retention.ms=1d")
+    must("topic", "alter", "--yes", topic, "--set", "retention.ms=1d")
     must("topic", "add-partitions", topic, "-n", "1")
     must("produce", topic, "-f", r"%k %v\n", stdin=b"1 one\n2 two\n")
     read = must("consume", topic, "-e")

@@ -122,7 +122,7 @@ def test_a_restored_key_keeps_its_secret(start_secured):
     brokers.must("backup", "create", "backup")
     brokers.must("user", "delete", "billing", "--yes")
     assert "UnrecognizedClient" in put(Boto3(account))
-    brokers.must("backup", "restore", "backup")
+    brokers.must("backup", "restore", "backup", "--yes")
     create(Boto3(account))
 
 

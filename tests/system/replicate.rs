@@ -104,7 +104,7 @@ fn a_grown_cluster_is_replicated_under_load_and_survives_its_first_broker() {
     cluster.ok(REPLICATE);
     assert_eq!(cluster.json("cluster balancer status")["pinned_partitions"], 0);
     assert_eq!(cluster.json("topic replicate --all")["moves"], json!([]));
-    cluster.ok("topic add-partitions compacted -n 1");
+    cluster.ok("topic add-partitions compacted -n 1 --yes");
     assert_replicated(&cluster, "compacted", 2, 3);
     assert!(mentioned(&cluster).is_empty());
 

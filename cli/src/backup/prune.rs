@@ -4,10 +4,11 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use caudal_transfer::backup::{self, PruneOptions, Pruned};
+use caudal_transfer::backup::{self, Error, PruneOptions, Pruned};
 use serde::Serialize;
 
 use crate::clock;
+use crate::confirm::confirm;
 use crate::context::{Context, print};
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -33,6 +34,9 @@ pub(crate) struct Args {
     /// Show what would be removed without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask before removing the last copy of a topic; --older-than implies this
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Serialize)]
@@ -47,9 +51,20 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
     let options = PruneOptions {
         keep_runs: args.keep_runs.map_or(1, NonZeroUsize::get),
         before_ms: age_ms.map(|age_ms| clock::wall_ms().saturating_sub(age_ms)),
+        removes_topics: args.yes || args.older_than.is_some(),
         dry_run: args.dry_run,
     };
-    let pruned = backup::prune(&super::locate(context, &args.directory)?, &options)?;
+    let root = super::locate(context, &args.directory)?;
+    let pruned = match backup::prune(&root, &options) {
+        // The backup is not locked during the question, so that scheduled runs continue.
+        Err(Error::LastCopies { topics }) => {
+            let topics = topics.join(", ");
+            confirm(&format!("remove the last copy of the topics that no kept run has ({topics})"), false)?;
+            backup::prune(&root, &PruneOptions { removes_topics: true, ..options })?
+        }
+        pruned => pruned?,
+    };
+
     let last_copy =
         |name: &String| format!("no kept run has topic {name:?}, so pruning removes its only copy");
     super::warn(&Vec::from_iter(pruned.removed_topics.iter().map(last_copy)));

@@ -1,7 +1,6 @@
 //! `caudal backup restore`.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -109,8 +108,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     summary.warnings.extend(coverage(&backup, &history, &args.selection));
     warn(&summary.warnings);
     if !args.dry_run {
-        // Scripts get only the warnings.
-        if !restore.revived().is_empty() && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        if !restore.revived().is_empty() {
             confirm_async("bring back these users and ACLs", args.yes).await?;
         }
         let _progress = Progress::start(context, "restored", Arc::clone(&records));

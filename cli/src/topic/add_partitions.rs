@@ -13,7 +13,7 @@ const EXAMPLES: &str = "Examples:
 
 /// Add partitions to a topic; existing keys may then map to different partitions
 ///
-/// For a compacted topic with records, the command warns, and asks for confirmation on a terminal.
+/// For a compacted topic with records, this needs confirmation.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -46,8 +46,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if let Some(topic) = described.get(&args.name).filter(|topic| guard::is_compacted(topic)) {
         // An invalid request fails before the question.
         admin.add_partitions(&args.name, args.count, true).await?;
-        let planned =
-            guard::Planned { name: &args.name, topic: Some(topic), changes: &[], adds_partitions: true };
+        let planned = guard::Planned {
+            name: &args.name,
+            topic: Some(topic),
+            changes: &[],
+            omitted: Vec::new(),
+            adds_partitions: true,
+        };
         warnings = guard::judge(&admin, vec![planned]).await;
         warnings
             .confirm(

@@ -20,7 +20,7 @@ const EXAMPLES: &str = "Examples:
 
 /// Change the configuration of topics; changes take effect immediately
 ///
-/// If the change deletes stored records, the command warns, and asks for confirmation on a terminal.
+/// A change that deletes stored records or weakens schema validation needs confirmation.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["set", "unset"]))]
@@ -128,11 +128,12 @@ async fn alter_with_preview(
         name,
         topic: described.get(*name),
         changes,
+        omitted: Vec::new(),
         adds_partitions: false,
     });
     let warnings = guard::judge(admin, planned.collect()).await;
     warnings
-        .confirm(admin, &names, "change the settings and delete these records", args.yes || args.dry_run)
+        .confirm(admin, &names, "change the settings despite these warnings", args.yes || args.dry_run)
         .await?;
 
     if !args.dry_run && !valid.is_empty() {

@@ -45,7 +45,7 @@ pub(crate) struct Args {
     /// As --dry-run, but exit with 1 if any topic differs from the file
     #[arg(long, conflicts_with = "yes")]
     check: bool,
-    /// Do not ask for confirmation of steps that delete records or move keys
+    /// Do not ask for confirmation of steps that delete records, move keys or weaken validation
     #[arg(long)]
     yes: bool,
 }
@@ -90,7 +90,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
     if asks {
         let names: Vec<&str> = file.topics.iter().map(|topic| topic.name.as_str()).collect();
-        guard::ask(&admin, &names, "apply this plan, which deletes records or moves keys").await?;
+        guard::ask(&admin, &names, "apply this plan despite these warnings").await?;
     }
 
     let mut errors = BTreeMap::new();
@@ -132,6 +132,7 @@ async fn judge(admin: &Admin, plans: &[TopicPlan<'_>]) -> Warnings {
         name: &plan.declared.name,
         topic: plan.current.as_ref(),
         changes: &plan.changes,
+        omitted: plan.alteration().unset,
         adds_partitions: plan.grows_from().is_some(),
     });
     guard::judge(admin, planned.collect()).await

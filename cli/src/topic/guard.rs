@@ -1,4 +1,4 @@
-//! Finds out what planned changes of topics destroy, and warns of it.
+//! Finds out what planned changes of topics destroy, and asks for confirmation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,28 @@ pub(super) struct Planned<'a> {
     /// `None` if it could not be described.
     pub(super) topic: Option<&'a TopicDescription>,
     pub(super) changes: &'a [ConfigChange],
+    /// The keys that are reset only because a file omits them.
+    pub(super) omitted: Vec<String>,
     pub(super) adds_partitions: bool,
+}
+
+impl Planned<'_> {
+    /// The topic's settings before and after the changes of the selected keys.
+    fn change(&self, is_selected: impl Fn(&String) -> bool) -> SettingsChange {
+        let mut change = settings(self.topic);
+        for ConfigChange { key, before, after, .. } in self.changes.iter().filter(|it| is_selected(&it.key)) {
+            change.alter(key, before, after);
+        }
+        change
+    }
+
+    /// Nobody has written such a limit down, so it needs confirmation even if no record exceeds it yet.
+    fn lowered_by_omission(&self) -> Option<String> {
+        let limits = self.change(|key| self.omitted.contains(key)).limits();
+        let is_lowered = !limits.is_empty() && self.change(|_| true).retains_less();
+
+        is_lowered.then(|| format!("topic {} {limits}, because the file omits its own setting", self.name))
+    }
 }
 
 /// Messages by topic.
@@ -54,8 +75,7 @@ impl Warnings {
         }
     }
 
-    /// Prints the warnings, if there are any, and asks on a terminal. Without one, the command continues, because scripts for
-    /// earlier releases do not pass `--yes` to it.
+    /// Prints the warnings, and asks for confirmation if there are any.
     pub(super) async fn confirm(
         &self,
         admin: &Admin,
@@ -64,7 +84,7 @@ impl Warnings {
         yes: bool,
     ) -> Result<(), Failure> {
         self.print();
-        if yes || self.is_empty() || !has_terminal() {
+        if yes || self.is_empty() {
             return Ok(());
         }
         ask(admin, names, question).await
@@ -110,9 +130,13 @@ pub(super) async fn judge(admin: &Admin, planned: Vec<Planned<'_>>) -> Warnings 
     let judged: Vec<_> = stream::iter(judgements).buffered(CONCURRENT_TOPICS).collect().await;
     for (planned, (loss, moved)) in planned.iter().zip(judged) {
         warnings.add(planned.name, moved);
-        if let Some(loss) = loss {
-            warnings.add(planned.name, [loss.text]);
-            losses.push((planned.name, loss.new_starts));
+        warnings.add(planned.name, planned.change(|_| true).weaker_validation(planned.name));
+        match loss {
+            Some(loss) => {
+                warnings.add(planned.name, [loss.text]);
+                losses.push((planned.name, loss.new_starts));
+            }
+            None => warnings.add(planned.name, planned.lowered_by_omission()),
         }
     }
 
@@ -127,10 +151,7 @@ pub(super) async fn judge(admin: &Admin, planned: Vec<Planned<'_>>) -> Warnings 
 
 /// The records that one topic loses, and the warning that its keys move.
 async fn judge_topic(admin: &Admin, planned: &Planned<'_>) -> (Option<Loss>, Option<String>) {
-    let mut change = settings(planned.topic);
-    for ConfigChange { key, before, after, .. } in planned.changes {
-        change.alter(key, before, after);
-    }
+    let change = planned.change(|_| true);
     if !change.retains_less() && !planned.adds_partitions {
         return (None, None);
     }

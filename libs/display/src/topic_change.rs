@@ -15,23 +15,27 @@ const HORIZON_MS: i64 = 3_600_000;
 /// A limit of -1.
 const UNLIMITED: u64 = u64::MAX;
 
-/// The settings that decide which records a topic keeps.
-const KEYS: [&str; 7] = [
+/// The settings that decide which records a topic accepts and keeps.
+const KEYS: [&str; 11] = [
     "cleanup.policy",
+    "confluent.key.schema.validation",
+    "confluent.value.schema.validation",
     "delete.retention.ms",
     "import.source",
     "min.compaction.lag.ms",
     "remote.storage.enable",
     "retention.bytes",
     "retention.ms",
+    "schema.validation.key",
+    "schema.validation.value",
 ];
 
-/// Whether a change of this setting can delete records.
+/// Whether a change of this setting can delete records, or admit invalid ones.
 pub fn affects_records(key: &str) -> bool {
     KEYS.contains(&key)
 }
 
-/// The values of [`KEYS`]. A setting without a value has its built-in default, for which older brokers report an empty string.
+/// The values of [`KEYS`]. A setting without a value has its built-in default.
 #[derive(Debug, Clone, Default)]
 struct Settings(BTreeMap<&'static str, String>);
 
@@ -62,6 +66,19 @@ impl Settings {
 
     fn is_tiered(&self) -> bool {
         self.0.get("remote.storage.enable").is_some_and(|value| value == "true")
+    }
+
+    /// How strictly the `key` or the `value` of a record is validated: 0 is not at all, 1 its schema id, and 2 its contents too.
+    fn validation(&self, part: &str) -> u8 {
+        let value_of = |key: String| self.0.get(key.as_str()).map(|value| value.to_ascii_lowercase());
+        let level = value_of(format!("schema.validation.{part}"));
+        let alias = value_of(format!("confluent.{part}.schema.validation"));
+
+        match (level.as_deref(), alias.as_deref()) {
+            (Some("full"), _) => 2,
+            (Some("id"), _) | (_, Some("true")) => 1,
+            _ => 0,
+        }
     }
 }
 
@@ -193,6 +210,18 @@ impl SettingsChange {
         (!findings.is_empty()).then_some(Loss { text, new_starts })
     }
 
+    /// Says that the topic accepts records which it has rejected so far; `None` if it validates as strictly as before.
+    pub fn weaker_validation(&self, topic: &str) -> Option<String> {
+        let weaker: Vec<String> = ["key", "value"]
+            .into_iter()
+            .filter(|part| self.after.validation(part) < self.before.validation(part))
+            .map(|part| format!("{part}s"))
+            .collect();
+        let parts = weaker.join(" and ");
+
+        (!weaker.is_empty()).then(|| format!("topic {topic} accepts {parts} that do not conform to a schema"))
+    }
+
     /// The new limit, if it is lower.
     fn lowered(&self, key: &str) -> Option<u64> {
         Some(self.after.retention(key)).filter(|limit| *limit < self.before.retention(key))
@@ -224,8 +253,8 @@ impl SettingsChange {
         start.min(partition.end)
     }
 
-    /// The new limits, with units in words: the usual mistake is the unit.
-    fn limits(&self) -> String {
+    /// The limits that the change lowers, with units in words: the usual mistake is the unit. Empty if there are none.
+    pub fn limits(&self) -> String {
         let mut limits = Vec::new();
         if let Some(ms) = self.lowered("retention.ms") {
             limits.push(format!("keeps records for {}", duration_in_words(ms)));

@@ -31,7 +31,7 @@ async fn a_compacted_topic_keeps_its_records_and_is_cleaned_further() {
         let topic = &format!("prices-{stage}");
         assert_includes(&state(site, topic).await, saved);
         site.produce(topic, "apple=9");
-        site.ok(format!("topic alter {topic} --set min.compaction.lag.ms=0"));
+        site.ok(format!("topic alter --yes {topic} --set min.compaction.lag.ms=0"));
         let cleaned = "5:fig=5 6:plum=null 9:kiwi=8 10:apple=9";
         site.wait_for(topic, cleaned);
         site.kill_and_restart();

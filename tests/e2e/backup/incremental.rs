@@ -16,7 +16,7 @@ fn a_key_that_is_deleted_between_two_runs_stays_deleted_even_if_its_tombstone_is
     assert!(site.values("second").ends_with("3:bob=NULL;"));
 
     change("eve=\nann=2\n");
-    site.ok("topic alter users --set delete.retention.ms=0");
+    site.ok("topic alter --yes users --set delete.retention.ms=0");
     wait::until("the tombstones are removed", || wait::equal(site.values("users"), "5:ann=2;"));
     let third = site.json(format!("backup create {backup}"));
     site.ok(format!("backup restore {backup} --topic users --as third"));

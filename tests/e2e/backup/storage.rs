@@ -30,7 +30,9 @@ fn a_pruned_backup_shrinks_and_is_restored_and_continued() {
     lock.unlock().unwrap();
     assert_eq!(data_files(), 4);
 
-    assert_eq!(site.json(format!("{prune} --keep-runs 2"))["removed_runs"], json!([1]));
+    site.run(format!("{prune} --keep-runs 2")).assert_fails(2, "no kept run has (deleted)");
+    assert_eq!(data_files(), 4);
+    assert_eq!(site.json(format!("{prune} --keep-runs 2 --yes"))["removed_runs"], json!([1]));
     assert_eq!((data_files(), fs::read_dir(backup.path().join("data")).unwrap().count()), (2, 1));
     site.input("d\n").ok("produce t -k k");
     assert_eq!(site.json(format!("backup create {backup}"))["copied_records"], 1);
@@ -63,4 +65,22 @@ fn a_url_is_never_taken_for_a_directory() {
         assert!(stderr.contains(expected) && !stderr.contains("dummy"), "{line}: {stderr}");
     }
     assert_eq!(fs::read_dir(&directory).unwrap().count(), 0);
+}
+
+#[test]
+fn a_topic_that_was_created_again_is_no_copy_of_its_predecessor() {
+    let site = Site::start();
+    let backup = Directory::new();
+    for _ in 0..2 {
+        site.ok("topic create t");
+        site.input("a\n").ok("produce t");
+        site.ok(format!("backup create {backup}"));
+        site.ok(format!("backup create {backup}"));
+        site.ok("topic delete t --yes");
+    }
+
+    let prune = format!("backup prune {backup}");
+    assert_eq!(site.json(format!("{prune} --keep-runs 3"))["removed_runs"], json!([1]));
+    site.run(format!("{prune} --keep-runs 1")).assert_fails(2, "no kept run has (t)");
+    assert_eq!(site.json(format!("{prune} --older-than 0"))["removed_topics"], json!(["t"]));
 }

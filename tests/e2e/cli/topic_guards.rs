@@ -62,7 +62,7 @@ fn confirm_after(broker: &Broker, arguments: &str, meanwhile: impl FnOnce()) -> 
 }
 
 #[test]
-fn a_setting_that_deletes_records_warns_a_script_and_asks_a_user() {
+fn a_setting_that_deletes_records_needs_confirmation() {
     let broker = with_readers("");
     for (value, limit) in
         [("retention.ms=3", "3 milliseconds"), ("retention.ms=6m", "6 minutes"), ("retention.bytes=1", "1 B")]
@@ -86,7 +86,12 @@ fn a_setting_that_deletes_records_warns_a_script_and_asks_a_user() {
     assert_eq!(answer(&broker, "topic alter t --set retention.ms=40m --yes", "n"), 0);
     assert_eq!(setting(&broker, "retention.ms"), "2400000");
 
-    let script = broker.run("topic alter nowhere t --set retention.ms=30m");
+    let refusal = broker.fails("topic alter other t --set retention.ms=30m", 2);
+    assert!(refusal.contains("topic t loses about 10") && refusal.contains("pass --yes"), "{refusal}");
+    assert_eq!(setting(&broker, "retention.ms"), "2400000");
+    broker.ok("topic alter t --set retention.ms=3d");
+
+    let script = broker.run("topic alter nowhere t --set retention.ms=30m --yes");
     assert!(script.code == 4 && script.stderr.contains("warning: topic t loses about 10"), "{script:?}");
     assert_eq!(setting(&broker, "retention.ms"), "1800000");
 }
@@ -103,8 +108,42 @@ fn a_compacted_topic_is_guarded_against_retention_and_new_partitions() {
 
     assert_eq!(answer(&broker, "topic add-partitions t -n 1", "n"), 1);
     assert_eq!(answer(&broker, "topic add-partitions other -n 1", "n"), 0);
-    let script = broker.run("topic add-partitions t -n 1");
+    assert!(broker.fails("topic add-partitions t -n 1", 2).contains("pass --yes"));
+    broker.ok("topic add-partitions other -n 1");
+    let script = broker.run("topic add-partitions t -n 1 --yes");
     assert!(script.stdout.contains("has 2 partitions") && script.stderr.contains("moves keys"), "{script:?}");
+}
+
+#[test]
+fn weaker_validation_needs_confirmation() {
+    let broker = Fixture::new().topic("t").broker();
+    broker.ok("topic alter t --set schema.validation.value=id");
+    broker.ok("topic alter t --set schema.validation.value=full");
+
+    for change in ["--set schema.validation.value=id", "--unset schema.validation.value"] {
+        let refusal = broker.fails(format!("topic alter t {change}"), 2);
+        assert!(refusal.contains("accepts values that do not conform"), "{refusal}");
+    }
+    let refusal = broker.input("[[topic]]\nname = 't'").fails("topic apply -", 2);
+    assert!(refusal.contains("accepts values that do not conform"), "{refusal}");
+    assert_eq!(setting(&broker, "schema.validation.value"), "full");
+
+    broker.ok("topic alter t --unset schema.validation.value --yes");
+    broker.input("no schema\n").ok("produce t");
+}
+
+#[test]
+fn a_file_that_lowers_a_limit_by_omitting_it_needs_confirmation() {
+    let broker = Fixture::new().topic("t -c retention.ms=-1").broker();
+    let file = |line: &str| broker.input(format!("[[topic]]\nname = 't'\n{line}"));
+    let refusal = file("").fails("topic apply -", 2);
+    assert!(refusal.contains("keeps records for 7 days, because the file omits"), "{refusal}");
+    assert_eq!(setting(&broker, "retention.ms"), "-1");
+
+    // A lower limit that is written down, and an omission that raises the limit, are harmless.
+    file("retention.ms = '1d'").ok("topic apply -");
+    file("").ok("topic apply -");
+    assert_eq!(setting(&broker, "retention.ms"), "604800000");
 }
 
 #[test]

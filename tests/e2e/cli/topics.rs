@@ -13,7 +13,7 @@ fn a_topic_lives_its_life() {
     assert_eq!(broker.ok("topic list t*").lines().count(), 2);
     assert_eq!(broker.ok("topic list x*").lines().count(), 1);
 
-    let changed = broker.json("topic alter t --set retention.bytes=10GiB --unset retention.ms");
+    let changed = broker.json("topic alter --yes t --set retention.bytes=10GiB --unset retention.ms");
     let changes = changed["topics"][0]["changes"].as_array().unwrap();
     assert!(
         changes.iter().any(|c| c["key"] == "retention.bytes" && c["after"] == "10737418240"),

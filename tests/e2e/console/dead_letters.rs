@@ -75,10 +75,10 @@ async fn a_letter_that_its_source_rejects_stays_listed() {
     let client = Client::of(&fixture);
 
     // A compacted topic rejects the record without a key.
-    fixture.ok("topic alter tasks --set cleanup.policy=compact");
+    fixture.ok("topic alter --yes tasks --set cleanup.policy=compact");
     apply(&client, &client.get(REDRIVE)).assert(400, "redrive offset 1 of failed:0");
     assert_eq!(listed(&client.get(LIST)), ["0@1"]);
-    fixture.ok("topic alter tasks --set cleanup.policy=delete");
+    fixture.ok("topic alter --yes tasks --set cleanup.policy=delete");
     apply(&client, &client.get(REDRIVE)).assert(200, "Retried 1 dead letter of");
     assert_eq!(fixture.ok("consume --queue jobs -e -f %V,"), "1,2000000,");
 }

@@ -17,6 +17,6 @@ fn a_topic_is_marked_until_its_import_ends() {
     };
     broker.ok("topic create copy -c import.source=elsewhere");
     assert_eq!(shown(), [true, true, false]);
-    broker.ok("topic alter copy --unset import.source");
+    broker.ok("topic alter --yes copy --unset import.source");
     assert_eq!(shown(), [false, false, true]);
 }

@@ -49,7 +49,7 @@ fn restored_queues_count_their_own_letters_and_report_their_deletion() {
 
     restored.ok("queue discard jobs --letter 0@1");
     assert_eq!(restored.json("queue describe jobs")["dead_letters"], 2);
-    restored.ok("topic alter dead --set retention.ms=1s");
+    restored.ok("topic alter --yes dead --set retention.ms=1s");
     wait::until("the deletion is reported", || {
         wait::contains(restored.ok("queue explain jobs"), "deleted up to 2 dead letters")
     });

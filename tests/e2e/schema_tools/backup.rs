@@ -62,7 +62,7 @@ fn runs_share_their_schemas_until_they_change_and_an_earlier_time_has_the_delete
     backup("prune --keep-runs 2").success().unwrap();
     backup(&format!("restore --until {time}")).success().unwrap();
     assert_eq!(broker.ok("consume t -e --decode"), FIRST);
-    backup("prune --keep-runs 1").success().unwrap();
+    backup("prune --keep-runs 1 --yes").success().unwrap();
     assert_eq!(files(), 1);
 
     backup("verify").success().unwrap();

@@ -151,7 +151,7 @@ async fn a_formerly_compacted_topic_keeps_its_gaps_and_its_consumer_lag() {
     setup.input("a 0\nb 1\na 2\na 3\n").ok(("produce t -f", [r"%k %v\n"]));
     let read = || setup.ok("consume t -e -f %o=%v,");
     wait::until("the topic is compacted", || wait::equal(read(), "1=1,3=3,"));
-    setup.ok("topic alter t --set cleanup.policy=delete");
+    setup.ok("topic alter --yes t --set cleanup.policy=delete");
     setup.ok(ENABLE);
     until_cold(&setup.stage.broker, "t", 0).await;
     assert_eq!(read(), "1=1,3=3,");

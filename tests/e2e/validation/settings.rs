@@ -16,7 +16,7 @@ async fn a_dead_letter_topic_cannot_validate_in_any_order_of_configuration() {
     stage.ok(topic);
     let error = stage.fails(queue, 1);
     assert!(error.contains("cannot use schema validation"), "{error}");
-    stage.ok("topic alter dead --set schema.validation.key=none");
+    stage.ok("topic alter --yes dead --set schema.validation.key=none");
     stage.ok(queue);
     let error = stage.fails("topic alter dead --set confluent.value.schema.validation=TRUE", 1);
     assert!(error.contains("queue q writes"), "{error}");

@@ -29,7 +29,7 @@ async fn a_mistake_after_the_time_changes_neither_records_nor_settings_nor_queue
         site.input("late\n").ok(format!("produce {topic}"));
     }
     site.ok("topic trim trimmed --before-offset 101 --yes");
-    site.ok("topic alter mistyped --set retention.ms=30m");
+    site.ok("topic alter --yes mistyped --set retention.ms=30m");
     for _ in 0..3 {
         site.ok(format!("backup create {backup}"));
     }
@@ -112,7 +112,7 @@ async fn changes_right_after_the_time_of_a_run_are_not_restored_to_that_time() {
     let clock = || {
         let (cli, time) = CLOCK.get().unwrap();
         cli.ok("topic trim t --before-offset 2 --yes");
-        cli.ok("topic alter t --set retention.ms=1h");
+        cli.ok("topic alter --yes t --set retention.ms=1h");
         cli.input("late\n").ok("produce t");
         *time
     };

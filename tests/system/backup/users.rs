@@ -63,7 +63,7 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
 }
 
 #[test]
-fn removed_users_and_acls_return_only_with_a_warning_and_not_with_the_advised_command() {
+fn removed_users_and_acls_return_only_with_confirmation_and_not_with_the_advised_command() {
     let (source, successor, backup) =
         (Fixture::new().secured().broker(), Fixture::new().secured().broker(), Directory::new());
     source.ok("topic create t kept");
@@ -83,7 +83,10 @@ fn removed_users_and_acls_return_only_with_a_warning_and_not_with_the_advised_co
         site.ok("topic describe t");
         assert_eq!(users_and_acls(&site), revoked);
 
-        let warnings = site.run(format!("{restore} --skip-existing --quiet")).stderr;
+        site.run(format!("{restore} --skip-existing")).assert_fails(2, "pass --yes");
+        assert_eq!(users_and_acls(&site), revoked);
+
+        let warnings = site.run(format!("{restore} --skip-existing --quiet --yes")).stderr;
         for text in [r#"administrator "ann" with its old"#, r#"allows user "bob" read on topic "t""#] {
             assert!(warnings.contains(text), "{warnings}");
         }

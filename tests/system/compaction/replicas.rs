@@ -30,7 +30,7 @@ fn stored(cluster: &Cluster, at: usize) -> Option<String> {
 
 /// Writes a record that stays in a segment on every broker. Without one, a replica loses no Raft entry with its directory.
 fn write_dirty_record(cluster: &Cluster, offset: i64) {
-    cluster.ok("topic alter users --set min.compaction.lag.ms=3600000");
+    cluster.ok("topic alter --yes users --set min.compaction.lag.ms=3600000");
     write(cluster, "e first-e\n");
     for broker in &cluster.brokers {
         wait::until("the record is replicated", || {

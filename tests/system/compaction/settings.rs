@@ -18,12 +18,12 @@ fn an_existing_topic_can_be_compacted_and_return_to_deletion() {
     assert_eq!(read(&cluster, &[]).lines().count(), 8);
     assert!(describe(&cluster.brokers[0])["compaction"].is_null());
 
-    cluster.ok("topic alter users --set cleanup.policy=compact");
+    cluster.ok("topic alter --yes users --set cleanup.policy=compact");
     wait_for_cleaning(&cluster.brokers[0], 8);
     let kept = format!("{KEPT}7 NULL=keyless\n");
     assert_eq!(read(&cluster, &[]), kept);
 
-    cluster.ok("topic alter users --set cleanup.policy=delete");
+    cluster.ok("topic alter --yes users --set cleanup.policy=delete");
     cluster.brokers[0].kill().unwrap();
     cluster.brokers[0].restart().unwrap();
     assert_eq!(read(&cluster, &[]), kept);
@@ -40,13 +40,13 @@ fn only_a_policy_with_delete_allows_trims_and_applies_retention() {
     }
     assert_eq!(read(&cluster, &[]), KEPT);
 
-    cluster.ok("topic alter users --set cleanup.policy=compact,delete --set retention.ms=-1");
+    cluster.ok("topic alter --yes users --set cleanup.policy=compact,delete --set retention.ms=-1");
     wait::until("the trim is accepted", || Ok(cluster.run((trim, "--yes")).success()?));
     write(&cluster, "d second-d\n");
     wait_for_cleaning(&cluster.brokers[0], 8);
     assert_eq!(read(&cluster, &[]), "5 c=NULL\n6 a=third-a\n7 d=second-d\n");
 
-    cluster.ok("topic alter users --set retention.ms=1");
+    cluster.ok("topic alter --yes users --set retention.ms=1");
     wait::until("retention has deleted the clean records", || {
         wait::equal(&describe(&cluster.brokers[0])["log_start"], 8)
     });
@@ -66,7 +66,7 @@ fn describe_and_the_metrics_show_the_progress_of_cleaning() {
     assert_eq!((of_topic("clean_bytes"), of_topic("last_cleaning_timestamp_seconds")), (Some(0.0), None));
     assert!(cluster.ok("topic describe users").contains(" never "));
 
-    cluster.ok("topic alter users --unset min.compaction.lag.ms");
+    cluster.ok("topic alter --yes users --unset min.compaction.lag.ms");
     wait_for_only_copy(broker);
     let clean = describe(broker)["compaction"].take();
     assert!(

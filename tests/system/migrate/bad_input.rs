@@ -36,7 +36,7 @@ fn a_compacted_topic_is_copied_with_its_gaps_unless_a_tombstone_may_be_missing()
     let (source, target) = (&sites.source, &sites.target);
     let eager = EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
     source.ok(format!("topic create lasting expiring {eager}"));
-    source.ok("topic alter expiring --set delete.retention.ms=0");
+    source.ok("topic alter --yes expiring --set delete.retention.ms=0");
     for topic in ["lasting", "expiring"] {
         write(source, topic, 0, "deleted=0 kept=1");
     }

@@ -13,7 +13,7 @@ fn the_follower_copies_new_topics_partitions_settings_trims_and_commits() {
 
     source.ok("topic create private new");
     source.ok("topic add-partitions t -n 1");
-    source.ok("topic alter t --set retention.ms=30d --unset segment.bytes");
+    source.ok("topic alter --yes t --set retention.ms=30d --unset segment.bytes");
     source.ok("topic trim t -p 0 --before-offset 1 --yes");
     source.ok("topic delete gone --yes");
     source.ok("consume t -g g -n 2");

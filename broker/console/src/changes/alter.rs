@@ -53,15 +53,17 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
     let request = v1::AlterTopicsRequest { topics: vec![alteration], validate_only };
     let altered = only(target.context.alter_topics(request).await?.results)?;
     Failure::check(altered.error)?;
-    let loss =
-        if validate_only { losses::of_settings(call, &target.topic, &altered.changes).await } else { None };
+    let change = losses::settings_change(&target.topic, &altered.changes);
+    let loss = if validate_only { losses::of_settings(call, &target.topic, &change).await } else { None };
+    let weaker = change.weaker_validation(&call.topic);
     let rows = altered.changes.iter().map(|v1::ConfigChange { key, before, after }| {
         [html! { code { (key) } }, setting_value(key, before), setting_value(key, after)]
     });
-    let will = match &loss {
+    let will = match (&loss, &weaker) {
         _ if altered.changes.is_empty() => format!("The value of {key} stays the same."),
-        Some(loss) => format!("This changes {key}, and deletes records permanently: {loss}."),
-        None => format!("This changes {key}, with immediate effect."),
+        (Some(loss), _) => format!("This changes {key}, and deletes records permanently: {loss}."),
+        (None, Some(weaker)) => format!("This changes {key}. As a result, {weaker}."),
+        (None, None) => format!("This changes {key}, with immediate effect."),
     };
     let readers = if loss.is_some() {
         losses::readers(call).await
@@ -73,7 +75,7 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
             @if !altered.changes.is_empty() { div.card { (table("Changes", [text("Setting"), text("Before"), text("After")], rows)) } }
             (readers)
         },
-        confirm: loss.map(|_| call.topic.clone()),
+        confirm: loss.or(weaker).map(|_| call.topic.clone()),
         pinned: vec![target.pin.clone()],
         next: vec![("Back to settings", call.options.topic_url(&call.topic, "/settings"))],
         ..Effect::new(will, format!("Changed {key} of topic {}.", call.topic), command.on(&call.topic))

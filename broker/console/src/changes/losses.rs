@@ -15,13 +15,18 @@ use crate::view::text::{count, known, plural, visible};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
-/// The records that these changes delete; `None` if there are none.
-pub(super) async fn of_settings(call: &Call, topic: &Topic, changes: &[v1::ConfigChange]) -> Option<String> {
+/// The topic's settings before and after these changes.
+pub(super) fn settings_change(topic: &Topic, changes: &[v1::ConfigChange]) -> SettingsChange {
     let mut change =
         SettingsChange::new(topic.values.iter().map(|(key, value)| (key.as_str(), value.value.as_str())));
     for v1::ConfigChange { key, before, after } in changes {
         change.alter(key, before, after);
     }
+    change
+}
+
+/// The records that the change deletes; `None` if there are none.
+pub(super) async fn of_settings(call: &Call, topic: &Topic, change: &SettingsChange) -> Option<String> {
     if !change.retains_less() {
         return None;
     }

@@ -92,3 +92,23 @@ fn an_empty_topic_loses_nothing_but_an_unknown_one_may() {
     assert!(shorter.loss("t", &Contents::default()).unwrap().text.contains("cannot be counted"));
     assert!(moved_keys("t", true, &Contents::default()).is_some());
 }
+
+#[test]
+fn validation_is_weaker_only_if_no_other_setting_keeps_its_level() {
+    const VALUE: &str = "schema.validation.value";
+    const ALIAS: &str = "confluent.value.schema.validation";
+    for (other, key, before, after, expected) in [
+        ((ALIAS, "false"), VALUE, "full", "none", true),
+        ((ALIAS, "false"), VALUE, "full", "id", true),
+        ((ALIAS, "false"), VALUE, "id", "", true),
+        ((ALIAS, "false"), VALUE, "id", "full", false),
+        ((ALIAS, "TRUE"), VALUE, "id", "none", false),
+        ((VALUE, "none"), ALIAS, "true", "false", true),
+        ((VALUE, "full"), ALIAS, "true", "false", false),
+        ((VALUE, "full"), "schema.validation.key", "id", "none", true),
+    ] {
+        let mut change = SettingsChange::new([other]);
+        change.alter(key, before, after);
+        assert_eq!(change.weaker_validation("t").is_some(), expected, "{other:?} {key} {before} {after}");
+    }
+}

@@ -47,6 +47,8 @@ pub enum Error {
         "nothing was pruned, because {cause}; replace the file, or add a run and keep only intact ones with --keep-runs"
     )]
     NotPruned { cause: Box<Error> },
+    #[error("nothing was pruned, because no kept run has the topics {topics:?}")]
+    LastCopies { topics: Vec<String> },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: Damage },
     #[error("{} has format version {format}, and this release reads up to version {FORMAT}: upgrade caudal", path.display())]

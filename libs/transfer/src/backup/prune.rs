@@ -22,6 +22,8 @@ pub struct PruneOptions {
     pub keep_runs: usize,
     /// Keeps the runs that began at or after this time, in milliseconds since the epoch.
     pub before_ms: Option<i64>,
+    /// Whether the last copy of a topic may be removed.
+    pub removes_topics: bool,
     /// Whether nothing is changed.
     pub dry_run: bool,
 }
@@ -44,7 +46,8 @@ pub struct Pruned {
 /// Removes old runs, and completes an interrupted prune. It blocks.
 ///
 /// # Errors
-/// The backup is locked or cannot be changed, or a run that would be kept is incomplete.
+/// The backup is locked or cannot be changed, or a run that would be kept is incomplete, or a topic would be removed
+/// although the options forbid it.
 pub fn prune(root: &Location, options: &PruneOptions) -> Result<Pruned, Error> {
     let backup = Backup::open(root)?;
     let backup = if options.dry_run { backup } else { backup.locked()? };
@@ -53,6 +56,9 @@ pub fn prune(root: &Location, options: &PruneOptions) -> Result<Pruned, Error> {
         error => error,
     })?;
     if !options.dry_run {
+        if !options.removes_topics && !plan.pruned.removed_topics.is_empty() {
+            return Err(Error::LastCopies { topics: plan.pruned.removed_topics.into_iter().collect() });
+        }
         plan.execute().map_err(|cause| Error::Prune { path: root.path().to_owned(), cause })?;
     }
     Ok(plan.pruned)
@@ -74,14 +80,16 @@ impl Plan<'_> {
     fn new<'a>(backup: &'a Backup, options: &PruneOptions) -> Result<Plan<'a>, Error> {
         let mut removed_runs = backup.runs()?;
         let kept_runs = removed_runs.split_off(expired(backup, &removed_runs, options)?);
-        let mut removed_topics = BTreeSet::new();
+        // By id, because a topic that was created again has none of the records of its predecessor.
+        let mut removed_topics = BTreeMap::new();
         for run in &removed_runs {
             match backup.manifest(Some(*run)) {
                 Err(Error::Damaged { .. }) => {}
-                manifest => removed_topics.extend(manifest?.topics.into_iter().map(|topic| topic.name)),
+                manifest => removed_topics.extend(manifest?.topics.into_iter().map(|it| (it.id, it.name))),
             }
         }
         let (needed, first_kept) = (needed(backup, &kept_runs, &mut removed_topics)?, kept_runs[0]);
+        let removed_topics = removed_topics.into_values().collect();
         let pruned = Pruned { removed_runs, kept_runs, removed_topics, ..Pruned::default() };
         let mut plan = Plan {
             root: backup.root(),
@@ -188,7 +196,7 @@ fn expired(backup: &Backup, runs: &[u64], options: &PruneOptions) -> Result<usiz
 fn needed(
     backup: &Backup,
     runs: &[u64],
-    unneeded: &mut BTreeSet<String>,
+    unneeded: &mut BTreeMap<String, String>,
 ) -> Result<BTreeMap<CopyId, Partition>, Error> {
     let (mut needed, mut checked_schemas) = (BTreeMap::new(), None);
     for run in runs {
@@ -198,7 +206,7 @@ fn needed(
             super::schemas::read(backup, &manifest)?;
         }
         for topic in &manifest.topics {
-            unneeded.remove(&topic.name);
+            unneeded.remove(&topic.id);
             for (partition, entry) in topic.partitions.iter().enumerate() {
                 let known =
                     needed.entry((format!("{DATA}/{}/{partition}", topic.id), entry.copy)).or_insert(*entry);

@@ -101,14 +101,15 @@ impl World {
             }
             Operation::Alter => {
                 let retention_ms = DAY_MS + self.random.below(DAY_MS);
-                self.site.ok(format!("topic alter {} --set retention.ms={retention_ms}", TOPICS[topic]));
+                self.site
+                    .ok(format!("topic alter --yes {} --set retention.ms={retention_ms}", TOPICS[topic]));
                 self.state.topics[topic].retention_ms = retention_ms;
             }
             Operation::Backup => self.back_up(false),
             Operation::KilledBackup => self.back_up(true),
             Operation::Prune => {
                 let kept = 1 + self.below(6);
-                self.site.ok(format!("backup prune {} --keep-runs {kept}", self.backup));
+                self.site.ok(format!("backup prune {} --keep-runs {kept} --yes", self.backup));
                 self.model.runs.drain(..self.model.runs.len().saturating_sub(kept));
             }
             Operation::KillBroker => {
@@ -218,13 +219,13 @@ impl World {
 
     /// Waits until the overwritten values and the tombstones are gone. The last record always stays.
     fn compact(&self) {
-        self.site.ok("topic alter table --set delete.retention.ms=0");
+        self.site.ok("topic alter --yes table --set delete.retention.ms=0");
         let is_clean = |values: &String| {
             !values.trim_end_matches("NULL;").contains("NULL")
                 && KEYS.iter().all(|key| values.matches(key).count() <= 1)
         };
         wait::until("the table is compacted", || wait::that(self.site.values("table"), is_clean));
-        self.site.ok("topic alter table --set delete.retention.ms=1d");
+        self.site.ok("topic alter --yes table --set delete.retention.ms=1d");
     }
 
     fn back_up(&mut self, with_kills: bool) {

@@ -62,7 +62,7 @@ fn add_history(root: &Location) {
 const LATER: [(u8, Range<i64>); 4] = [(1, 8..16), (2, 0..6), (4, 2..4), (5, 0..4)];
 
 fn keep(keep_runs: usize) -> PruneOptions {
-    PruneOptions { keep_runs, before_ms: None, dry_run: false }
+    PruneOptions { keep_runs, before_ms: None, removes_topics: true, dry_run: false }
 }
 
 /// Checks that every listed run has exactly its records.
@@ -152,7 +152,7 @@ fn a_run_is_removed_only_if_both_rules_allow_it_and_it_is_not_the_latest() {
     for (keep_runs, before_ms, removed) in
         [(9, None, 0), (0, None, 3), (1, Some(3), 2), (3, Some(3), 1), (0, Some(9), 3)]
     {
-        let pruned = prune(&root, &PruneOptions { keep_runs, before_ms, dry_run: true }).unwrap();
+        let pruned = prune(&root, &PruneOptions { before_ms, dry_run: true, ..keep(keep_runs) }).unwrap();
         assert_eq!(pruned.removed_runs, Vec::from_iter(1..=removed));
     }
 }
