@@ -134,7 +134,7 @@ def test_a_partition_that_was_empty_at_first_can_have_a_gap(lake):
 
 
 def test_an_upsert_table_that_may_have_missed_tombstones_stops(lake):
-    settings = ("cleanup.policy=compact", "delete.retention.ms=1", "max.compaction.lag.ms=1")
+    settings = ("cleanup.policy=compact", "delete.retention.ms=1ms", "max.compaction.lag.ms=1")
     lake.broker.must("topic", "create", lake.topic, "-p", "1", *(part for setting in settings for part in ("-c", setting)))
     lake.produce({"n": 0}, keys=[0])
     lake.load("--mode", "upsert")

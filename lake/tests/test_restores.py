@@ -35,7 +35,7 @@ class Source(Lake):
 
     def compact(self, offsets):
         """Waits until only these offsets are left."""
-        settings = ("cleanup.policy=compact", "delete.retention.ms=1", "max.compaction.lag.ms=1")
+        settings = ("cleanup.policy=compact", "delete.retention.ms=1ms", "max.compaction.lag.ms=1")
         self.broker.must("topic", "alter", "--yes", self.topic, *(f"--set={setting}" for setting in settings))
         wait_until("it is compacted", lambda: self.broker.must("consume", self.topic, "-e", "-f", "%o"), offsets)
 

@@ -360,7 +360,7 @@ impl Draft {
             why,
         };
         if let Some(topic_key) = name.strip_prefix(TOPIC) {
-            let text = plain_topic_value(topic_key, value.any().map_err(wrong)?);
+            let text = plain_topic_value(topic_key, value.any().map_err(wrong)?).map_err(wrong)?;
             check_topic_value(topic_key, &text).map_err(|refusal| error::of_topic(name, &text, refusal))?;
             self.topic.insert(topic_key.to_owned(), text.clone());
             self.given.insert(name.to_owned(), (text, source));

@@ -151,7 +151,7 @@ allow_insecure = true
 level = "trace"
 format = "json"
 [topic]
-retention.ms = 5
+retention.ms = "5ms"
 durability = "memory"
 "min.cleanable.dirty.ratio" = 0.25
 preallocate = true
@@ -225,10 +225,16 @@ fn every_key_reaches_its_place() {
 
 #[test]
 fn a_set_wins_over_the_file_and_the_last_set_over_the_others() {
-    let sets = ["shards=2", "shards = 4", "topic.retention.ms=9", "data.dir=/a=b"].map(str::to_owned);
-    let config = Config::parse(Some("shards = 1\n[topic]\nretention.ms = 5"), &sets).unwrap();
+    let sets = ["shards=2", "shards = 4", "topic.retention.ms=9ms", "data.dir=/a=b"].map(str::to_owned);
+    let config = Config::parse(Some("shards = 1\n[topic]\nretention.ms = 5000"), &sets).unwrap();
     assert_eq!((config.shards, config.data_dir), (4, PathBuf::from("/a=b")));
     assert_eq!(config.topic.values()["retention.ms"], "9");
+}
+
+#[test]
+fn a_tiny_retention_without_a_unit_is_rejected() {
+    let error = Config::parse(Some("[topic]\nretention.ms = 7"), &[]).unwrap_err().to_string();
+    assert!(error.contains("topic.retention.ms") && error.contains("write 7d for days, or 7ms"), "{error}");
 }
 
 #[test]

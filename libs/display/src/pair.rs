@@ -29,7 +29,8 @@ impl FromStr for Pair {
 /// Parses a pair of topic configuration, in which a duration or a size may have a unit. The broker gets a plain number.
 pub fn config_pair(text: &str) -> Result<Pair, String> {
     let Pair { key, value } = text.parse()?;
-    Ok(Pair { value: plain_topic_value(&key, value), key })
+    let value = plain_topic_value(&key, value).map_err(|why| format!("{key} {why}"))?;
+    Ok(Pair { key, value })
 }
 
 #[cfg(test)]

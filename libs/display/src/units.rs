@@ -1,5 +1,7 @@
 //! Durations and sizes as people write them: `1h30m`, `64MiB`.
 
+use std::ops::Range;
+
 pub use caudal_proto::duration::parse_duration;
 
 use crate::duration::exact_duration;
@@ -19,6 +21,12 @@ const OTHER_SIZES: [(&str, u64); 7] = [
     ("TB", 1_000_000_000_000),
 ];
 
+/// The limits of time after which records or tombstones are gone for good.
+const RETENTIONS: [&str; 2] = ["retention.ms", "delete.retention.ms"];
+
+/// Such a limit without a unit was meant as days if it is in this range.
+const DAYS: Range<u64> = 1..1000;
+
 /// Reads a size in bytes. `KiB`, `MiB` and so on are powers of 1024, `kB` or `KB`, `MB` and so on powers of 1000.
 ///
 /// # Errors
@@ -37,18 +45,31 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 
 /// Converts a topic value: a key that ends in `.ms` accepts `7d`, and one that ends in `.bytes` accepts `64MiB`. Any other text
 /// is returned as it is, and the check of the key refuses it if it is not valid.
-pub fn plain_topic_value(key: &str, value: String) -> String {
+///
+/// # Errors
+/// A retention such as `7`, which as milliseconds would delete every record. The message does not name the key.
+pub fn plain_topic_value(key: &str, value: String) -> Result<String, String> {
+    if let Ok(number) = value.trim().parse()
+        && needs_unit(key, number)
+    {
+        return Err(format!("needs a unit: write {number}d for days, or {number}ms for milliseconds"));
+    }
+
     if key.ends_with(".ms")
         && let Ok(duration) = parse_duration(&value)
     {
-        duration.as_millis().to_string()
+        Ok(duration.as_millis().to_string())
     } else if key.ends_with(".bytes")
         && let Ok(bytes) = parse_size(&value)
     {
-        bytes.to_string()
+        Ok(bytes.to_string())
     } else {
-        value
+        Ok(value)
     }
+}
+
+fn needs_unit(key: &str, number: u64) -> bool {
+    RETENTIONS.contains(&key) && DAYS.contains(&number)
 }
 
 /// The reverse of [`plain_topic_value`]: a duration or a size in the largest unit that divides it. Other values are unchanged.
@@ -57,7 +78,7 @@ pub fn with_unit(key: &str, value: &str) -> String {
     let number = value.parse::<u64>().ok().filter(|number| (1..u64::MAX / 2_000_000).contains(number));
     let written = number.and_then(|number| match key.rsplit('.').next()? {
         "ms" => match exact_duration(number) {
-            (_, "ms") => None,
+            (_, "ms") if !needs_unit(key, number) => None,
             (count, "m") => Some((count, "min")),
             other => Some(other),
         },
@@ -133,7 +154,23 @@ mod tests {
             ("durability", "memory", "memory"),
             ("retention.bytes", "many", "many"),
         ] {
-            assert_eq!(plain_topic_value(key, given.to_owned()), plain, "{key}={given}");
+            assert_eq!(plain_topic_value(key, given.to_owned()).unwrap(), plain, "{key}={given}");
         }
+    }
+
+    #[test]
+    fn a_tiny_retention_needs_a_unit_and_is_written_with_one() {
+        for key in RETENTIONS {
+            for days in ["1", "7", "365", "999"] {
+                let error = plain_topic_value(key, days.to_owned()).unwrap_err();
+                assert!(
+                    error.contains(&format!("{days}d")) && error.contains(&format!("{days}ms")),
+                    "{error}"
+                );
+                assert_eq!(plain_topic_value(key, with_unit(key, days)).unwrap(), days);
+            }
+            assert_eq!(plain_topic_value(key, "0".to_owned()).unwrap(), "0");
+        }
+        assert_eq!(plain_topic_value("local.retention.ms", "1".to_owned()).unwrap(), "1");
     }
 }

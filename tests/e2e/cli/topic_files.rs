@@ -67,7 +67,8 @@ fn a_step_that_deletes_records_or_moves_keys_needs_confirmation() {
     broker.input("x\n").ok("produce t");
     let before = broker.ok("topic export");
     let file = |line: &str| broker.input(format!("[[topic]]\nname = 'new'\n[[topic]]\nname = 't'\n{line}"));
-    assert!(file("retention.ms = 3").fails("topic apply -", 2).contains("loses about 1 of its 1 record"));
+    assert!(file("retention.ms = 3").fails("topic apply - --yes", 1).contains("write 3d for days, or 3ms"));
+    assert!(file("retention.ms = '3ms'").fails("topic apply -", 2).contains("loses about 1 of its 1 record"));
     assert!(file("partitions = 2").fails("topic apply -", 2).contains("moves keys"));
     assert_eq!(broker.ok("topic export"), before);
 

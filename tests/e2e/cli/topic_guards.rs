@@ -64,9 +64,11 @@ fn confirm_after(broker: &Broker, arguments: &str, meanwhile: impl FnOnce()) -> 
 #[test]
 fn a_setting_that_deletes_records_needs_confirmation() {
     let broker = with_readers("");
-    for (value, limit) in
-        [("retention.ms=3", "3 milliseconds"), ("retention.ms=6m", "6 minutes"), ("retention.bytes=1", "1 B")]
-    {
+    for (value, limit) in [
+        ("retention.ms=3ms", "3 milliseconds"),
+        ("retention.ms=6m", "6 minutes"),
+        ("retention.bytes=1", "1 B"),
+    ] {
         let warnings =
             broker.json(format!("topic alter t --set {value} --dry-run"))["topics"][0]["warnings"].take();
         let first = warnings[0].as_str().unwrap();
@@ -80,7 +82,7 @@ fn a_setting_that_deletes_records_needs_confirmation() {
         0,
         "no record goes"
     );
-    assert_eq!(answer(&broker, "topic alter t --set retention.ms=3", "n"), 1);
+    assert_eq!(answer(&broker, "topic alter t --set retention.ms=3ms", "n"), 1);
     assert_eq!(setting(&broker, "retention.ms"), "172800000");
     assert_eq!(answer(&broker, "topic alter t --set retention.ms=50m", "y"), 0);
     assert_eq!(answer(&broker, "topic alter t --set retention.ms=40m --yes", "n"), 0);
@@ -112,6 +114,17 @@ fn a_compacted_topic_is_guarded_against_retention_and_new_partitions() {
     broker.ok("topic add-partitions other -n 1");
     let script = broker.run("topic add-partitions t -n 1 --yes");
     assert!(script.stdout.contains("has 2 partitions") && script.stderr.contains("moves keys"), "{script:?}");
+}
+
+#[test]
+fn a_tiny_retention_needs_a_unit() {
+    let broker = Fixture::new().topic("t").broker();
+    for command in ["topic create u -c retention.ms=30", "topic alter t --set retention.ms=30 --yes"] {
+        assert!(broker.fails(command, 2).contains("write 30d for days, or 30ms"), "{command}");
+    }
+
+    broker.ok("topic alter t --set retention.ms=30ms");
+    broker.input(broker.ok("topic export")).ok("topic apply - --check");
 }
 
 #[test]
@@ -205,7 +218,7 @@ fn a_confirmation_covers_neither_later_records_nor_a_new_topic() {
     assert_eq!(confirm_after(&broker, "topic trim t --all", produce), 0);
     assert_eq!(topic(&broker)["partitions"][0]["log_start"], 1);
 
-    for command in ["topic trim t --all", "topic alter t --set retention.ms=1", "topic delete t"] {
+    for command in ["topic trim t --all", "topic alter t --set retention.ms=1ms", "topic delete t"] {
         let recreate = || {
             broker.ok("topic delete t --yes");
             broker.ok("topic create t");

@@ -31,7 +31,7 @@ fn an_existing_topic_can_be_compacted_and_return_to_deletion() {
 
 #[test]
 fn only_a_policy_with_delete_allows_trims_and_applies_retention() {
-    let cluster = start(1, &[("retention.ms", "1")]);
+    let cluster = start(1, &[("retention.ms", "1ms")]);
     write_changes(&cluster);
     wait_for_only_copy(&cluster.brokers[0]);
     let trim = "topic trim users --before-offset 2";
@@ -46,7 +46,7 @@ fn only_a_policy_with_delete_allows_trims_and_applies_retention() {
     wait_for_cleaning(&cluster.brokers[0], 8);
     assert_eq!(read(&cluster, &[]), "5 c=NULL\n6 a=third-a\n7 d=second-d\n");
 
-    cluster.ok("topic alter --yes users --set retention.ms=1");
+    cluster.ok("topic alter --yes users --set retention.ms=1ms");
     wait::until("retention has deleted the clean records", || {
         wait::equal(&describe(&cluster.brokers[0])["log_start"], 8)
     });

@@ -26,7 +26,7 @@ fn a_rehearsal_reports_offsets_retention_and_damage_while_the_owner_runs() {
         assert_eq!((json!(numbers), &found["damage"]), (json!([0, 3, 0, 3]), &json!([])), "{report}");
         assert_eq!(report["warnings"], json!([]));
     }
-    for (setting, retained_start) in [("retention.ms=1", 3), ("retention.bytes=1", 2)] {
+    for (setting, retained_start) in [("retention.ms=1ms", 3), ("retention.bytes=1", 2)] {
         let line = format!("remote recover orders --dry-run --force -c {setting}");
         assert_eq!(other.json(&line)["topics"][0]["partitions"][0]["retained_start"], retained_start);
         assert_stderr(&other, &line, 0, "retention would delete records at once");

@@ -47,7 +47,7 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
         alteration.unset.push(key.to_owned());
         Command::new("topic alter").option("--unset", key)
     } else {
-        alteration.set.insert(key.to_owned(), plain_topic_value(key, value.to_owned()));
+        alteration.set.insert(key.to_owned(), plain_value(key, value)?);
         Command::new("topic alter").option("--set", format_args!("{key}={value}"))
     };
     let request = v1::AlterTopicsRequest { topics: vec![alteration], validate_only };
@@ -80,6 +80,11 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
         next: vec![("Back to settings", call.options.topic_url(&call.topic, "/settings"))],
         ..Effect::new(will, format!("Changed {key} of topic {}.", call.topic), command.on(&call.topic))
     })
+}
+
+/// A setting's value as it was typed, converted to what the broker takes.
+pub(super) fn plain_value(key: &str, value: &str) -> Result<String, Failure> {
+    plain_topic_value(key, value.to_owned()).map_err(|why| Failure::invalid(format!("{key} {why}")))
 }
 
 pub(crate) async fn partitions(call: &Call) -> Outcome {

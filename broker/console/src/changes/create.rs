@@ -2,7 +2,6 @@
 
 use caudal_broker_api::access::Operation;
 use caudal_display::pair::Pair;
-use caudal_display::units::plain_topic_value;
 use caudal_proto::v1;
 use maud::html;
 
@@ -74,12 +73,12 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
     let partitions = call.parameters.number("partitions", "number of partitions")?;
     let replicas = call.parameters.number("replicas", "replication factor")?;
     let configs =
-        settings.iter().map(|Pair { key, value }| (key.clone(), plain_topic_value(key, value.clone())));
+        settings.iter().map(|Pair { key, value }| Ok((key.clone(), super::alter::plain_value(key, value)?)));
     let topic = v1::NewTopic {
         name: name.to_owned(),
         partitions,
         replicas,
-        configs: configs.collect(),
+        configs: configs.collect::<Result<_, Failure>>()?,
         placements: Vec::new(),
     };
     let request = v1::CreateTopicsRequest { topics: vec![topic], validate_only, if_not_exists: false };

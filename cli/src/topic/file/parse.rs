@@ -117,7 +117,7 @@ impl Parser {
 }
 
 /// The error completes a sentence that begins with the key.
-fn add(topic: &mut Declared, key: &str, value: Option<String>, line: usize) -> Result<(), &'static str> {
+fn add(topic: &mut Declared, key: &str, value: Option<String>, line: usize) -> Result<(), String> {
     let value = value.ok_or("must be a string, a number, true or false")?;
     let count = || match value.trim().parse() {
         Ok(value @ 1..) => Ok(Located { value, line }),
@@ -131,17 +131,17 @@ fn add(topic: &mut Declared, key: &str, value: Option<String>, line: usize) -> R
             topic.replicas.replace(count()?).is_some()
         }
         _ if is_managed_setting(key) => {
-            return Err("is set by a migration, a restore or a reassignment: remove it");
+            return Err("is set by a migration, a restore or a reassignment: remove it".into());
         }
         _ if ["config.", "configs.", "settings."].iter().any(|table| key.starts_with(table)) => {
-            return Err("is not a setting: write settings directly below the name, without a table");
+            return Err("is not a setting: write settings directly below the name, without a table".into());
         }
         _ => {
-            let value = plain_topic_value(key, value.trim().to_owned());
+            let value = plain_topic_value(key, value.trim().to_owned())?;
             topic.settings.insert(key.to_owned(), Located { value, line }).is_some()
         }
     };
-    if is_repeated { Err("is declared twice") } else { Ok(()) }
+    if is_repeated { Err("is declared twice".into()) } else { Ok(()) }
 }
 
 /// A value as the broker takes it; `None` for a date, or for an array of anything but strings.
