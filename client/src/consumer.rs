@@ -25,12 +25,9 @@ mod task;
 mod unmatched;
 
 use std::fmt;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-
-use futures_core::Stream;
 
 use crate::client::Client;
 use crate::config::{ConsumerConfig, OutOfRange};
@@ -57,8 +54,8 @@ pub struct ConsumerBuilder {
 #[derive(Debug, Clone, Default)]
 struct Settings {
     config: ConsumerConfig,
-    /// A batch that no reader can decode is an error, instead of being skipped.
-    stops_at_unreadable: bool,
+    /// A batch that no reader can decode is skipped, instead of being an error.
+    skips_unreadable: bool,
     isolation: Isolation,
 }
 
@@ -98,11 +95,16 @@ impl ConsumerBuilder {
     }
 
     /// Makes a batch that no reader can decode an error, with `offset` and `last_offset` in the metadata. The partition then
-    /// stops there, and a seek to a place after `last_offset` continues it. Without this setting such a batch is skipped, with
-    /// a warning in the log. Brokers reject such batches, but older topics may contain some, and so may logs that did not
-    /// come through a broker.
+    /// stops there, and a seek to a place after `last_offset` continues it. This is the default. Brokers reject such batches,
+    /// but older topics may contain some, and so may logs that did not come through a broker.
     pub fn stop_at_unreadable(mut self) -> Self {
-        self.settings.stops_at_unreadable = true;
+        self.settings.skips_unreadable = false;
+        self
+    }
+
+    /// Skips a batch that no reader can decode, with a warning in the log. A group then commits an offset after its records.
+    pub fn skip_unreadable(mut self) -> Self {
+        self.settings.skips_unreadable = true;
         self
     }
 
@@ -201,11 +203,10 @@ pub struct Tail {
 ///
 /// Records of one partition arrive in order; partitions alternate after each batch. If a connection breaks or a leader changes,
 /// reading continues at the next offset without an error. A batch that was stored as its producer sent it, but that no reader
-/// can decode (for example because its decompressed size has no end), is skipped with a warning
-/// ([`ConsumerBuilder::stop_at_unreadable`]).
+/// can decode (for example because its decompressed size has no end), is an error of its partition
+/// ([`ConsumerBuilder::skip_unreadable`]).
 ///
-/// It is also a [`Stream`] of records. For combinators whose names are also methods of the consumer, use [`Consumer::records`].
-/// To handle several records at a time, use [`Consumer::handle_concurrently`]: concurrent combinators can skip records.
+/// To handle several records at a time, use [`Consumer::handle_concurrently`].
 /// [`Consumer::control`] stops it gracefully, and reports its status.
 ///
 /// # Errors
@@ -385,7 +386,7 @@ impl Consumer {
         }
     }
 
-    /// Only the stream of records, so that `next` and `try_next` are the methods of `StreamExt` and `TryStreamExt`:
+    /// The records as a `Stream`, for a consumer without a group or without automatic commits:
     ///
     /// ```no_run
     /// use tokio_stream::StreamExt;
@@ -398,12 +399,11 @@ impl Consumer {
     /// # }
     /// ```
     ///
-    /// # Concurrent combinators lose records
-    /// In a group, taking a record from the stream marks all earlier ones as handled. `try_for_each_concurrent`, `buffered`,
-    /// `chunks` and spawned tasks take records before the earlier ones are finished, so a failure, a crash or a rebalance
-    /// **skips those records permanently**. Use [`Consumer::handle_concurrently`] instead.
+    /// With automatic commits, the stream has only an error of kind `Invalid`. Combinators such as `buffered` and `chunks` take
+    /// records before the earlier ones are finished, so the consumer could not tell which ones it may commit. Use
+    /// [`Consumer::next`] or [`Consumer::handle_concurrently`] there.
     pub fn records(&mut self) -> Records<'_> {
-        Records(self)
+        Records::new(self)
     }
 
     /// The rest of the current batch, or the next batch, as an iterator of records: faster than one record at a time. `None`
@@ -507,15 +507,5 @@ impl Consumer {
 impl fmt::Debug for Consumer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Consumer").field("assignment", &self.assignment()).finish_non_exhaustive()
-    }
-}
-
-impl Stream for Consumer {
-    type Item = Result<Record, Error>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        // See `next`.
-        std::task::ready!(tokio::task::coop::poll_proceed(cx)).made_progress();
-        self.poll_record(cx).map(Result::transpose)
     }
 }

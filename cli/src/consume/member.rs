@@ -99,7 +99,7 @@ async fn join(
         }
         args.topics.clone().into()
     };
-    let consumer = client.consumer().group(config).subscribe(subscription).stop_at_unreadable();
+    let consumer = client.consumer().group(config).subscribe(subscription);
     let consumer = consumer.isolation(isolation).build().await?;
     context.detail(&format!("joined group {name}"));
     if args.exit_at_end && args.regex {

@@ -15,8 +15,7 @@ use crate::failure::Failure;
 /// Prints records until there is nothing more to read.
 pub(super) async fn run(context: &Context, args: &Args, mut output: Output) -> Result<(), Failure> {
     let client = context.shared_client().await?;
-    let mut consumer =
-        client.consumer().isolation(args.isolation.into()).stop_at_unreadable().build().await?;
+    let mut consumer = client.consumer().isolation(args.isolation.into()).build().await?;
     let assigned = assign(context, &client, &mut consumer, args).await?;
     if assigned.is_empty() {
         return Ok(());

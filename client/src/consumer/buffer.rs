@@ -31,7 +31,7 @@ pub(super) type Key = (Arc<str>, i32);
 pub(super) struct Shared {
     pub(super) config: ConsumerConfig,
     /// A batch that no reader can decode is an error, instead of being skipped.
-    pub(super) stops_at_unreadable: bool,
+    pub(super) skips_unreadable: bool,
     pub(super) isolation: Isolation,
     state: Mutex<State>,
     /// Wakes the task: the state has changed, credit can be returned, or the consumer ends.
@@ -119,11 +119,11 @@ pub(super) enum Next {
 
 impl Shared {
     pub(super) fn new(settings: Settings) -> Arc<Self> {
-        let Settings { config, stops_at_unreadable, isolation } = settings;
+        let Settings { config, skips_unreadable, isolation } = settings;
         let lease = Lease::new(clock::session_now());
         Arc::new(Shared {
             config,
-            stops_at_unreadable,
+            skips_unreadable,
             isolation,
             state: Mutex::default(),
             wake: Notify::new(),

@@ -186,7 +186,7 @@ fn give_up(
         _ => false,
     };
     let error = unreadable(key, first, cause);
-    if unreadable_by_all && !shared.stops_at_unreadable {
+    if unreadable_by_all && shared.skips_unreadable {
         tracing::warn!("{error}: skipping offsets {first} to {last}");
         return Ok(());
     }

@@ -121,7 +121,7 @@ impl ProcessorBuilder {
         group.check()?;
         let consumer = self.producer.client.consumer().group(group).subscribe(self.subscription);
         let producer = self.producer.build().await?;
-        let consumer = consumer.stop_at_unreadable().build().await?;
+        let consumer = consumer.build().await?;
         Ok(Processor {
             producer,
             consumer,

@@ -104,7 +104,8 @@ async fn starts_and_stops_may_lie_inside_batches() {
     let mut consumer = client.consumer().build().await.unwrap();
     assert_eq!(consumer.assign("t", 0, Start::TimestampMs(i64::MAX)).await.unwrap(), 15);
     assert_eq!(consumer.assign_until("t", 0, Start::TimestampMs(0), 2).await.unwrap(), 0);
-    let offsets: Vec<i64> = soon("the end", consumer.map(|record| record.unwrap().offset).collect()).await;
+    let offsets: Vec<i64> =
+        soon("the end", consumer.records().map(|record| record.unwrap().offset).collect()).await;
     assert_eq!(offsets, [0, 1]);
 }
 
@@ -349,7 +350,7 @@ async fn what_no_reader_can_take_is_passed_by_or_told_with_its_place() {
     }
     cluster.append("t", 0, &batch(&["13"], Codec::None));
 
-    let mut consumer = client.consumer().build().await.unwrap();
+    let mut consumer = client.consumer().skip_unreadable().build().await.unwrap();
     consumer.assign_until("t", 0, Start::Start, 14).await.unwrap();
     let mut offsets = Vec::new();
     while let Some(record) = soon("a record", consumer.next()).await.unwrap() {
@@ -357,7 +358,7 @@ async fn what_no_reader_can_take_is_passed_by_or_told_with_its_place() {
     }
     assert_eq!(offsets, [0, 1, 2, 9, 13], "and the first record of a batch whose second is none");
 
-    let mut consumer = client.consumer().stop_at_unreadable().build().await.unwrap();
+    let mut consumer = client.consumer().build().await.unwrap();
     consumer.assign("t", 0, Start::Offset(3)).await.unwrap();
     for place in [("3", "5"), ("6", "8"), ("10", "11"), ("12", "12")] {
         let error = loop {

@@ -7,7 +7,9 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-use caudal_client::{Codec, Consumer, ConsumerEvent, ErrorKind, NewRecord, Reason, Record, Start};
+use caudal_client::{
+    Codec, Consumer, ConsumerEvent, ErrorKind, GroupConfig, NewRecord, Reason, Record, Start,
+};
 use tokio_stream::StreamExt;
 
 use crate::fake::{Cluster, Fault, batch, refusal, soon};
@@ -252,4 +254,27 @@ async fn a_cancelled_close_of_a_producer_keeps_the_failure_for_the_next_call() {
     let first_poll = poll_fn(|cx| Poll::Ready(pin!(producer.close()).poll(cx))).await;
     assert!(first_poll.is_pending());
     assert_eq!(soon("closing", producer.close()).await.unwrap_err().kind(), ErrorKind::Denied);
+}
+
+#[tokio::test]
+async fn a_stream_takes_no_record_that_would_be_committed_automatically() {
+    let cluster = Cluster::start(1).await;
+    cluster.topic("t", 1);
+    cluster.append("t", 0, &batch(&["a", "b", "c"], Codec::None));
+    let client = cluster.client().await;
+
+    let mut consumer = join(&client, GroupConfig::new(GROUP)).await;
+    let taken: Vec<_> = soon("the end of the stream", consumer.records().take(2).collect()).await;
+    assert!(matches!(&taken[..], [Err(error)] if error.kind() == ErrorKind::Invalid), "{taken:?}");
+    consumer.close().await.unwrap();
+
+    // Without automatic commits, the application says when its records are finished.
+    let mut consumer = join(&client, GroupConfig::new(GROUP).auto_commit(None)).await;
+    let offsets: Vec<_> =
+        soon("records", consumer.records().take(2).map(|it| it.unwrap().offset).collect()).await;
+    assert_eq!(offsets, [0, 1]);
+    consumer.close().await.unwrap();
+
+    let mut consumer = join(&client, GroupConfig::new(GROUP)).await;
+    assert_eq!(next(&mut consumer).await.1, 0, "nothing was committed");
 }

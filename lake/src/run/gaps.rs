@@ -31,8 +31,7 @@ async fn search(job: &Job, positions: &Offsets) -> Result<Offsets, Error> {
     if ends.is_empty() {
         return Ok(ends);
     }
-    let mut consumer =
-        job.client.consumer().buffer_bytes(CREDIT_BYTES_MIN).stop_at_unreadable().build().await?;
+    let mut consumer = job.client.consumer().buffer_bytes(CREDIT_BYTES_MIN).build().await?;
     for (&partition, &end) in &ends {
         consumer.assign_until(topic, partition, Start::Offset(positions[&partition]), end).await?;
     }

@@ -74,7 +74,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
     }
     let mut group = GroupConfig::new(writer.version().group()).auto_commit(None);
     group.session_timeout = job.options.session_timeout.unwrap_or(group.session_timeout);
-    let consumer = job.client.consumer().group(group).subscribe([&job.options.topic]).stop_at_unreadable();
+    let consumer = job.client.consumer().group(group).subscribe([&job.options.topic]);
     let mut member = Member {
         job,
         topic_id: topic.id,

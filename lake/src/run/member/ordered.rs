@@ -144,8 +144,7 @@ impl Member<'_> {
                 consumer
             } else {
                 let bytes = (share(job, FETCH_BYTES) / self.partitions).max(CREDIT_BYTES_MIN);
-                let mut consumer =
-                    job.client.consumer().buffer_bytes(bytes).stop_at_unreadable().build().await?;
+                let mut consumer = job.client.consumer().buffer_bytes(bytes).build().await?;
                 consumer.assign_until(&job.options.topic, partition, Start::Offset(start), end).await?;
                 cursor.consumer.insert(consumer)
             };
