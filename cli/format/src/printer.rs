@@ -83,6 +83,13 @@ impl Printer {
         word.len() > 1 && word.iter().all(u8::is_ascii_alphabetic)
     }
 
+    /// Whether the output has anything of the record. The count of printed records is not part of it.
+    pub fn has_field(&self) -> bool {
+        self.pieces
+            .iter()
+            .any(|piece| !matches!(piece, Piece::Literal(_) | Piece::Number(Number::Printed, _)))
+    }
+
     /// Appends a record. With `escape`, its fields cannot control a terminal.
     pub fn print(&mut self, record: &View<'_>, escape: bool, out: &mut Vec<u8>) {
         self.printed += 1;

@@ -15,7 +15,7 @@ use super::ends::Ends;
 use super::output::Output;
 use super::{Args, reader};
 use crate::clock;
-use crate::context::Context;
+use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::signals::{EndSignals, unless_signal};
 use crate::values::{Begin, OffsetRange};
@@ -106,7 +106,15 @@ async fn join(
         // Only the group knows which topics match.
         ends = Some(Ends::of_all(&admin, &name, isolation).await?);
     }
-    Ok(Reading { admin, consumer, output, damage: Damage::default(), ends, waiting: BTreeMap::new() })
+    Ok(Reading {
+        admin,
+        consumer,
+        output,
+        damage: Damage::default(),
+        skips_deleted: args.skip_deleted,
+        ends,
+        waiting: BTreeMap::new(),
+    })
 }
 
 /// All topics that match at least one of these patterns.
@@ -125,6 +133,7 @@ struct Reading {
     consumer: Consumer,
     output: Output,
     damage: Damage,
+    skips_deleted: bool,
     /// Where to stop, if the command must stop.
     ends: Option<Ends>,
     /// Partitions that wait at damaged records, which another broker may still have.
@@ -213,16 +222,22 @@ impl Reading {
         Ok(())
     }
 
-    /// Continues after damaged records. If retention has deleted records that the group had not read yet, continues at the
-    /// first record of the log.
+    /// Continues after damaged records and, if the user has asked for it, after records that were deleted unread.
     async fn go_on(&mut self, context: &Context, error: &Error) -> Result<(), Failure> {
         let Some((topic, partition, offset, first)) = trimmed(error) else {
             return self.pass(context, error).await;
         };
-        context.note(&format!(
-            "{topic}:{partition}: offsets {offset} to {} were deleted by retention; continuing at offset {first}",
+        let deleted = format!(
+            "{topic}:{partition}: offsets {offset} to {} were deleted before the group read them",
             first - 1
-        ));
+        );
+        if !self.skips_deleted {
+            return Err(Failure::refused(format!(
+                "{deleted}: pass --skip-deleted to continue at offset {first}"
+            )));
+        }
+
+        tell(&format!("warning: {deleted}; continuing at offset {first}"));
         self.consumer.seek(&topic, partition, Start::Start).await?;
         Ok(())
     }

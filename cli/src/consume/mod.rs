@@ -18,7 +18,7 @@ mod script;
 
 use std::str::FromStr;
 
-use crate::context::{Context, tell};
+use crate::context::Context;
 use crate::failure::Failure;
 use crate::format::Printer;
 use crate::interruptible;
@@ -85,6 +85,9 @@ pub(crate) struct Args {
     /// Start offset, or range of offsets; with --group, applies only to partitions without a committed offset
     #[arg(short, long, value_name = "OFFSET", default_value = "start", allow_hyphen_values = true)]
     offset: OffsetRange,
+    /// Continue after records that were deleted before the group read them [default: exit]
+    #[arg(long, requires = "group")]
+    skip_deleted: bool,
     /// Exit after this many records in total
     #[arg(short = 'n', long = "count", value_name = "N")]
     count: Option<u64>,
@@ -100,7 +103,7 @@ pub(crate) struct Args {
     /// Print Avro, Protobuf and JSON Schema records as JSON, using the schema registry
     #[arg(long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
     decode: Option<decode::Parts>,
-    /// Leave a record that cannot be decoded in the queue, and exit [default: print it as it is, and accept it]
+    /// With --exec, leave a record that cannot be decoded in the queue, and exit [default: treat it as a failed job]
     #[arg(long, requires_all = ["queue", "decode"], conflicts_with = "topics")]
     stop_on_decode_error: bool,
     /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
@@ -128,10 +131,13 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         None if context.json => RecordForm::Json,
         None => RecordForm::Letters(Printer::new(r"%v\n").map_err(Failure::usage)?),
     };
-    if matches!(&form, RecordForm::Letters(printer) if printer.is_word()) {
-        tell(
-            "warning: --format has no field, so every record is printed as the same text: use json, or '%v\\n'",
-        );
+    // Any other constant text counts records, which is harmless only if they can be read again.
+    let consumes = args.group.is_some() || args.queue.is_some();
+    if matches!(&form, RecordForm::Letters(printer) if printer.is_word() || (consumes && !printer.has_field()))
+    {
+        return Err(Failure::usage(
+            "--format has no field of the record, such as its value or offset: use json, or '%v\\n'",
+        ));
     }
     let form = match (form, &args.null) {
         (RecordForm::Letters(printer), Some(text)) => RecordForm::Letters(printer.with_null(text)),

@@ -37,7 +37,7 @@ pub(super) async fn run(
             worker.run(context, &mut output, &mut signals).await
         }
         None => tokio::select! {
-            outcome = print(&receiver, &mut output, args.stop_on_decode_error) => outcome,
+            outcome = print(&receiver, &mut output) => outcome,
             outcome = reach_ends(client.admin(), queue), if args.exit_at_end => outcome,
             failure = reader::gone() => Err(failure),
             () = signals.next() => Err(Failure::interrupted()),
@@ -49,13 +49,13 @@ pub(super) async fn run(
         .and(output.finish())
 }
 
-async fn print(receiver: &QueueReceiver, output: &mut Output, stops: bool) -> Result<(), Failure> {
+async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Failure> {
     let mut messages = Vec::new();
     while !output.is_complete() {
         let mut next = Some(receiver.next().await?);
         while let Some(message) = next {
             let decoded = output.decode(message.record()).await?;
-            if let Some(error) = decoded.errors.first().filter(|_| stops) {
+            if let Some(error) = decoded.errors.first() {
                 output.flush()?;
                 messages.drain(..).for_each(|message: QueueMessage| drop(message.accept()));
                 return Err(stop_at(message, error));

@@ -160,14 +160,34 @@ fn a_range_with_swapped_times_causes_a_warning() {
 }
 
 #[test]
-fn a_format_that_is_only_a_word_causes_a_warning() {
+fn a_format_without_a_field_consumes_nothing() {
     let broker = Fixture::new().topic("t").broker();
+    broker.input("a\n").ok("produce t");
+    broker.ok("queue create q --topic t --from start");
 
-    for (format, warns) in [("JSON", true), (r"json\n", true), ("json", false), ("x", false), ("at%o", false)]
-    {
-        let output = broker.run(format!("consume t -e -f {format}"));
-        assert_eq!((output.code, output.stderr.contains("has no field")), (0, warns), "{output:?}");
+    for arguments in ["t -f JSON", r"t -f json\n", "t -g g -f JSON", "t -g g -f x", "--queue q -f %i."] {
+        assert!(broker.fails(format!("consume -e {arguments}"), 2).contains("has no field"), "{arguments}");
     }
+    for (arguments, printed) in [("t -f x", "x"), ("t -g g -f at%o", "at0"), ("--queue q", "a\n")] {
+        assert_eq!(broker.ok(format!("consume -e {arguments}")), printed);
+    }
+}
+
+#[test]
+fn a_group_stops_at_records_that_were_deleted_unread() {
+    let broker = Fixture::new().topic("t").broker();
+    broker.input("a\nb\nc\nd\n").ok("produce t");
+    assert_eq!(broker.ok("consume t -g g -n 1"), "a\n");
+    broker.ok("topic trim t --before-offset 3 --yes");
+
+    for _ in 0..2 {
+        let error = broker.fails("consume t -g g -e", 1);
+        assert!(error.contains("offsets 1 to 2 were deleted") && error.contains("--skip-deleted"), "{error}");
+    }
+    let skipped = broker.run("consume t -g g -e -q --skip-deleted");
+    assert_eq!((skipped.code, skipped.stdout.as_str()), (0, "d\n"));
+    assert!(skipped.stderr.contains("offsets 1 to 2 were deleted"), "{skipped:?}");
+    assert_eq!(broker.ok("consume t -g new -e"), "d\n", "a new group has missed nothing");
 }
 
 #[test]

@@ -134,10 +134,10 @@ fn a_reason_that_does_not_fit_is_omitted_and_does_not_block_the_letter() {
 }
 
 #[test]
-fn a_record_that_cannot_be_decoded_stays_in_the_queue_on_request_and_never_reaches_a_command() {
+fn a_record_that_cannot_be_decoded_stays_in_the_queue_and_never_reaches_a_command() {
     let broker = start("");
     broker.input("31\n000000007b00\n32\n").ok(r"produce tasks -f %v{hex}\n");
-    let output = broker.run("consume --queue jobs --decode --stop-on-decode-error");
+    let output = broker.run("consume --queue jobs --decode");
     assert!(output.code == 1 && output.stdout == "1\n" && output.stderr.contains("tasks:0@1"), "{output:?}");
     let output = broker.run("consume --queue jobs --decode -e --exec cat");
     assert!(output.code == 4 && output.stdout == "2", "{output:?}");
