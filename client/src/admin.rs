@@ -5,6 +5,7 @@
 mod annotations;
 mod balancer;
 mod cluster;
+mod committed_ends;
 mod credentials;
 mod export;
 mod format_level;
@@ -45,6 +46,7 @@ pub use balancer::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerState, BalancerStatus, BalancerWait,
 };
 pub use cluster::{ClusterDescription, NodeScrub, NodeState, Problem, ProblemReport};
+pub use committed_ends::CommittedEnds;
 pub use credentials::Credential;
 pub use export::{ExportedBatches, TopicExport};
 pub use format_level::FormatLevel;

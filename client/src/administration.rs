@@ -5,7 +5,8 @@ pub use crate::admin::RunMode;
 /// Topics, partitions, their settings and their offsets.
 pub mod topics {
     pub use crate::admin::{
-        GrowthOptions, PartitionScope, PartitionSize, PartitionState, ReplicaState, TopicBuilder, TopicSize,
+        CommittedEnds, GrowthOptions, PartitionScope, PartitionSize, PartitionState, ReplicaState,
+        TopicBuilder, TopicSize,
     };
     pub use crate::topic::{
         ConfigChange, ConfigEntry, ConfigSource, CreateOptions, CreatedTopic, DeletedTopic, Each,

@@ -66,7 +66,7 @@ pub(crate) enum Command {
 /// `retry-errors` accepts all options of `run`, so that the same command line works for both.
 fn hide_if_only_for_run(arg: Arg) -> Arg {
     let only_for_run =
-        ["exit_at_end", "commit_interval", "max_errors", "accept_errors", "catalog", "metrics"];
+        ["exit_at_end", "wait", "commit_interval", "max_errors", "accept_errors", "catalog", "metrics"];
     let is_hidden = only_for_run.contains(&arg.get_id().as_str());
     arg.hide(is_hidden)
 }
@@ -94,6 +94,9 @@ pub(crate) struct RunArgs {
     /// Exit when the tables contain all records that existed at the start
     #[arg(long)]
     pub(crate) exit_at_end: bool,
+    /// How long --exit-at-end waits for open transactions; if one stays open, the exit code is 4
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
+    pub(crate) wait: Duration,
     /// How records change the table [default: append]
     #[arg(long, value_enum)]
     pub(crate) mode: Option<ModeName>,

@@ -52,6 +52,8 @@ pub(crate) struct TableOptions {
     /// Load the error table instead of the topic.
     pub(crate) retry_errors: bool,
     pub(crate) exit_at_end: bool,
+    /// How long `exit_at_end` waits for open transactions.
+    pub(crate) wait: Duration,
     pub(crate) retention: Retention,
     pub(crate) maintenance: bool,
     pub(crate) partition_by: Option<PartitionBy>,
@@ -101,15 +103,16 @@ pub(crate) async fn run_table(
 impl Job {
     /// The table is the only record of progress, so after any error it is safe to start again from the beginning.
     async fn run(&self) -> Result<(), Error> {
-        let (mut failures, mut ends) = (0, None);
+        let mut failures = 0;
+        let mut goal = None;
         loop {
             let commits = self.counters.commits.load(Ordering::Relaxed);
             let result = if self.options.retry_errors {
                 self.unless_registry_fails(Box::pin(retry::run(self))).await
             } else {
-                member::run(self, &mut ends).await
+                member::run(self, &mut goal).await
             };
-            let Err(error) = result else { return Ok(()) };
+            let Err(error) = result else { return goal.map_or(Ok(()), topic::Goal::finish) };
             failures = if self.counters.commits.load(Ordering::Relaxed) > commits { 1 } else { failures + 1 };
             let is_accepted = error.needs_new_start(self.options.accept_gap);
             if !(is_accepted || error.is_retriable())
@@ -118,7 +121,7 @@ impl Job {
                 return Err(error);
             }
             if is_accepted {
-                ends = None;
+                goal = None;
             } else {
                 self.counters.failures.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!("{error}; retrying");

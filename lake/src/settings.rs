@@ -102,6 +102,7 @@ impl Settings {
                 accept_errors: args.accept_errors,
                 retry_errors: args.retry_errors,
                 exit_at_end: args.exit_at_end,
+                wait: args.wait,
                 tables: self.tables.len(),
             };
             let decode = DecodeOptions {

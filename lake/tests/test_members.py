@@ -1,6 +1,7 @@
 """Batch jobs end, and members notice changes, even if no record tells them to."""
 
 import json
+import threading
 import os
 import signal
 from contextlib import closing
@@ -57,11 +58,12 @@ def test_a_batch_job_passes_markers_and_aborted_records_and_stops_at_an_open_tra
     wait_for_end(lake, 5)
     unfinished = begin(lake, 3)
     lake.produce({"n": 4})
-    assert "stops at an open transaction" in lake.load()
+    assert "stopped at an open transaction" in lake.load("--wait", "100ms", code=4)
     assert (lake.rows("n"), offsets(lake)) == ([(0,), (1,)], {"0": 5})
-    unfinished.commit_transaction(PATIENCE)
-    wait_for_end(lake, 8)
+    commit = threading.Timer(2, unfinished.commit_transaction, [PATIENCE])
+    commit.start()
     assert "open transaction" not in lake.load()
+    commit.join()
     assert (lake.rows("n"), offsets(lake)) == ([(0,), (1,), (3,), (4,)], {"0": 8})
 
 

@@ -78,7 +78,10 @@ impl Site {
 
     /// All records with all their fields, by partition and offset.
     pub(crate) fn records(&self, topic: &str) -> Value {
-        let lines = self.ok(format!("consume {topic} -e --json"));
+        // Some archives have a transaction that is open on purpose.
+        let output = self.run(format!("consume {topic} -e --wait 0s --json"));
+        assert!(output.code == 0 || output.stderr.contains("stopped at an open transaction"), "{output:?}");
+        let lines = output.stdout;
         let mut records: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         records.sort_by_key(|record| record["partition"].as_i64());
         records.into()

@@ -29,7 +29,11 @@ async fn a_recreated_topic_a_queue_and_an_open_transaction_are_replayed() {
     setup.cut_power();
     setup.restart();
     setup.wait_until_healthy();
-    assert_eq!(setup.consume("t -e"), stable);
+    let held = setup.run("consume t -e --wait 0s");
+    let mut lines: Vec<&str> = held.stdout.lines().collect();
+    lines.sort_unstable();
+    assert_eq!(held.code, 4, "{held:?}");
+    assert_eq!(lines, stable);
     producer.commit().await.unwrap();
     let all = values(setup.rounds);
     assert_eq!(setup.consume(&format!("t -o start -n {}", all.len())), all);

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, ErrorKind, Isolation};
+use caudal_client::{Admin, ErrorKind};
 
-use super::held;
+use super::held::Held;
 use crate::failure::Failure;
 
 /// Where to stop.
@@ -21,13 +21,13 @@ impl Ends {
         admin: &Admin,
         group: &str,
         topics: &[String],
-        isolation: Isolation,
+        held: &mut Held<'_>,
     ) -> Result<Ends, Failure> {
         let mut ends = BTreeMap::new();
         for topic in topics {
             let partitions = admin.partitions(topic).await?;
-            let (answers, held_partitions) = held::end_offsets(admin, topic, &partitions, isolation).await?;
-            held::warn(topic, &held_partitions);
+            let (answers, held_partitions) = held.end_offsets(admin, topic, &partitions, true).await?;
+            held.omit(topic, &held_partitions);
             for (partition, answer) in answers {
                 let answer =
                     answer.map_err(|error| Failure::from(error).about(format_args!("{topic}:{partition}")));
@@ -38,11 +38,11 @@ impl Ends {
     }
 
     /// The ends of all topics that the group reads.
-    pub(super) async fn of_all(admin: &Admin, group: &str, isolation: Isolation) -> Result<Ends, Failure> {
+    pub(super) async fn of_all(admin: &Admin, group: &str, held: &mut Held<'_>) -> Result<Ends, Failure> {
         let mut topics: Vec<String> =
             admin.describe_group(group).await?.partitions.into_iter().map(|place| place.topic).collect();
         topics.dedup();
-        Ends::of(admin, group, &topics, isolation).await
+        Ends::of(admin, group, &topics, held).await
     }
 
     /// Whether the group has committed everything before the ends. If a partition has no committed offset, there may be nothing

@@ -12,6 +12,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::damage::{Damage, lost_place, place_of};
 use super::ends::Ends;
+use super::held::Held;
 use super::output::Output;
 use super::{Args, reader};
 use crate::clock;
@@ -37,7 +38,8 @@ const ASKED_TIMES: u32 = 30;
 pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Output) -> Result<(), Failure> {
     let config = GroupConfig::new(group).begin(begin(args.offset, clock::wall_ms())?);
     let mut signals = EndSignals::listen()?;
-    let mut reading = unless_signal(&mut signals, join(context, args, config, output)).await?;
+    let mut held = Held::new(context, args);
+    let mut reading = unless_signal(&mut signals, join(context, args, config, output, &mut held)).await?;
     let until_nobody_reads = async {
         tokio::select! {
             outcome = reading.read(context) => outcome,
@@ -58,7 +60,9 @@ pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Out
     }
     outcome?;
     left?;
-    reading.damage.finish().and(reading.output.finish())
+    // A command that has printed its --count has omitted nothing.
+    let is_complete = if reading.output.is_complete() { Ok(()) } else { held.finish() };
+    reading.damage.finish().and(reading.output.finish()).and(is_complete)
 }
 
 /// Where to start in a partition without a committed offset.
@@ -82,11 +86,12 @@ async fn join(
     args: &Args,
     config: GroupConfig,
     output: Output,
+    held: &mut Held<'_>,
 ) -> Result<Reading, Failure> {
     let client = context.shared_client().await?;
     let admin = client.admin();
     let name = config.name.clone();
-    let (mut ends, isolation) = (None, args.isolation.into());
+    let mut ends = None;
     let subscription = if args.regex {
         matching(&args.topics)
     } else {
@@ -95,16 +100,16 @@ async fn join(
             admin.partitions(topic).await?;
         }
         if args.exit_at_end {
-            ends = Some(Ends::of(&admin, &name, &args.topics, isolation).await?);
+            ends = Some(Ends::of(&admin, &name, &args.topics, held).await?);
         }
         args.topics.clone().into()
     };
     let consumer = client.consumer().group(config).subscribe(subscription);
-    let consumer = consumer.isolation(isolation).build().await?;
+    let consumer = consumer.isolation(args.isolation.into()).build().await?;
     context.detail(&format!("joined group {name}"));
     if args.exit_at_end && args.regex {
         // Only the group knows which topics match.
-        ends = Some(Ends::of_all(&admin, &name, isolation).await?);
+        ends = Some(Ends::of_all(&admin, &name, held).await?);
     }
     Ok(Reading {
         admin,

@@ -17,12 +17,13 @@ mod reason;
 mod script;
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::format::Printer;
 use crate::interruptible;
-use crate::values::OffsetRange;
+use crate::values::{OffsetRange, parse_duration};
 
 use output::Output;
 
@@ -94,6 +95,9 @@ pub(crate) struct Args {
     /// Exit on reaching the end offsets that the partitions had when the command started
     #[arg(short = 'e', long = "exit-at-end")]
     exit_at_end: bool,
+    /// How long a read to the end waits for open transactions; if one stays open, the exit code is 4
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s", conflicts_with = "queue")]
+    wait: Duration,
     /// Output format string, or json; with --exec, the format of the command's stdin
     #[arg(short, long, value_name = "FORMAT", value_parser = RecordForm::from_str, allow_hyphen_values = true)]
     format: Option<RecordForm>,

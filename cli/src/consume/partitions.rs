@@ -6,6 +6,7 @@ use caudal_client::{Client, Consumer, Start};
 use tokio::sync::mpsc;
 
 use super::damage::Damage;
+use super::held::Held;
 use super::output::Output;
 use super::{Args, growth, plan};
 use crate::clock;
@@ -16,7 +17,8 @@ use crate::failure::Failure;
 pub(super) async fn run(context: &Context, args: &Args, mut output: Output) -> Result<(), Failure> {
     let client = context.shared_client().await?;
     let mut consumer = client.consumer().isolation(args.isolation.into()).build().await?;
-    let assigned = assign(context, &client, &mut consumer, args).await?;
+    let mut held = Held::new(context, args);
+    let assigned = assign(context, &client, &mut consumer, args, &mut held).await?;
     if assigned.is_empty() {
         return Ok(());
     }
@@ -25,7 +27,10 @@ pub(super) async fn run(context: &Context, args: &Args, mut output: Output) -> R
     let added = growth::watch(client.admin(), if follows { assigned } else { BTreeMap::new() });
     let mut damage = Damage::default();
     read(&mut consumer, &mut output, &mut damage, added).await?;
-    damage.finish().and(output.finish())
+
+    // A command that has printed its --count has omitted nothing.
+    let is_complete = if output.is_complete() { Ok(()) } else { held.finish() };
+    damage.finish().and(output.finish()).and(is_complete)
 }
 
 /// Assigns every partition. Returns how many each topic has.
@@ -34,6 +39,7 @@ async fn assign(
     client: &Client,
     consumer: &mut Consumer,
     args: &Args,
+    held: &mut Held<'_>,
 ) -> Result<BTreeMap<String, usize>, Failure> {
     let admin = client.admin();
     let now_ms = clock::wall_ms();
@@ -55,16 +61,8 @@ async fn assign(
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let courses = plan::courses(
-            &admin,
-            topic,
-            &partitions,
-            args.offset,
-            args.exit_at_end,
-            args.isolation.into(),
-            now_ms,
-        )
-        .await?;
+        let courses =
+            plan::courses(&admin, topic, &partitions, args.offset, args.exit_at_end, held, now_ms).await?;
         for course in courses {
             let partition = course.partition;
             let first = match course.stop {

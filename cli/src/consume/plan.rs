@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use caudal_client::administration::topics::{EachPartition, ListedOffset, OffsetSpec};
-use caudal_client::{Admin, Error, ErrorKind, Isolation, Start};
+use caudal_client::{Admin, Error, ErrorKind, Start};
 
-use super::held;
+use super::held::Held;
 use crate::failure::Failure;
 use crate::values::{Begin, OffsetRange, Until};
 
@@ -29,36 +29,46 @@ pub(super) async fn courses(
     partitions: &[i32],
     range: OffsetRange,
     exit_at_end: bool,
-    isolation: Isolation,
+    held: &mut Held<'_>,
     now_ms: i64,
 ) -> Result<Vec<Course>, Failure> {
     let look_up = async |spec| offsets(topic, admin.list_offsets(topic, partitions, spec).await?);
     let needs_end = exit_at_end || range.to.is_some() || matches!(range.from, Begin::BeforeEnd(_));
     let needs_start = matches!(range.from, Begin::BeforeEnd(_) | Begin::AfterStart(_));
-    let starts = if needs_start { look_up(OffsetSpec::Start).await? } else { BTreeMap::new() };
-    let (ends, held_partitions) = if needs_end {
-        held::end_offsets(admin, topic, partitions, isolation).await?
-    } else {
-        Default::default()
-    };
-    let ends = offsets(topic, ends)?;
-    let stops = match range.to {
-        Some(Until::Time(time)) => look_up(OffsetSpec::TimestampMs(time.resolve(now_ms))).await?,
-        _ => BTreeMap::new(),
-    };
-    let marks_of = |partition: i32| Marks {
-        start: starts.get(&partition).copied().flatten(),
-        end: ends.get(&partition).copied().flatten(),
-        stop: stops.get(&partition).copied().flatten(),
+
+    // The marks of each partition, and the partitions whose read an open transaction ends early.
+    let look_up_marks = async |waits: bool| {
+        let (ends, mut cut_short) = if needs_end {
+            held.end_offsets(admin, topic, partitions, waits).await?
+        } else {
+            Default::default()
+        };
+        let ends = offsets(topic, ends)?;
+        let starts = if needs_start { look_up(OffsetSpec::Start).await? } else { BTreeMap::new() };
+        let stops = match range.to {
+            Some(Until::Time(time)) => look_up(OffsetSpec::TimestampMs(time.resolve(now_ms))).await?,
+            _ => BTreeMap::new(),
+        };
+        let marks_of = |partition: i32| Marks {
+            start: starts.get(&partition).copied().flatten(),
+            end: ends.get(&partition).copied().flatten(),
+            stop: stops.get(&partition).copied().flatten(),
+        };
+
+        cut_short.retain(|&partition| marks_of(partition).is_limited_by_end(range, exit_at_end));
+        let marks: Vec<Marks> = partitions.iter().copied().map(marks_of).collect();
+        Ok::<_, Failure>((marks, cut_short))
     };
 
-    let mut cut_short = held_partitions;
-    cut_short.retain(|&partition| marks_of(partition).is_limited_by_end(range, exit_at_end));
-    held::warn(topic, &cut_short);
+    // Only a range that reaches an open transaction waits for it.
+    let (all_marks, cut_short) = match look_up_marks(false).await? {
+        (_, cut_short) if !cut_short.is_empty() => look_up_marks(true).await?,
+        found => found,
+    };
+    held.omit(topic, &cut_short);
 
     let mut courses = Vec::with_capacity(partitions.len());
-    for &partition in partitions {
-        let marks = marks_of(partition);
+    for (&partition, marks) in partitions.iter().zip(all_marks) {
         let course = marks.course(partition, range, exit_at_end, now_ms);
         if let Some((offset, end)) = marks.beyond(course) {
             let first = offsets(topic, admin.list_offsets(topic, &[partition], OffsetSpec::Start).await?)?;

@@ -52,6 +52,11 @@ pub(crate) enum Error {
     TooManyErrors { limit: u64, record: BadRecord },
     #[error("records loaded: {loaded}; still in the error table: {count}, beginning with {first}")]
     ErrorsRemain { loaded: u64, count: u64, first: BadRecord },
+    #[error(
+        "this run has stopped at an open transaction in the partitions {partitions:?}, so later records are not loaded: see \
+         `caudal transaction list`, or raise --wait"
+    )]
+    OpenTransaction { partitions: Vec<i32> },
     #[error("other writers keep changing the table; stop `caudal-lake run`, and try again")]
     Overtaken,
     #[error("the destination has no such table; check the name and --to")]
@@ -125,7 +130,7 @@ impl Error {
         match self {
             Error::Broker(error) if matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut) => 3,
             Error::Table(Bucket { .. } | Destination { .. } | TableName { .. }) => 2,
-            Error::ErrorsRemain { .. } => PARTLY_DONE,
+            Error::ErrorsRemain { .. } | Error::OpenTransaction { .. } => PARTLY_DONE,
             _ => 1,
         }
     }

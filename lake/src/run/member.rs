@@ -60,17 +60,20 @@ struct Member<'a> {
     checked: Offsets,
 }
 
-/// Loads the table until it is stopped, complete, or fails. `ends` keeps the goal of `--exit-at-end` for the next attempt.
-pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Error> {
+/// Loads the table until it is stopped, complete, or fails. `goal` keeps the ends of `--exit-at-end` for the next attempt.
+pub(super) async fn run(job: &Job, goal: &mut Option<topic::Goal>) -> Result<(), Error> {
     let (writer, topic) = job.unless_registry_fails(Box::pin(topic::open(job))).await?;
-    if job.options.exit_at_end && ends.is_none() {
-        let found = topic::goal(job, &topic.partitions).await?;
+    if job.options.exit_at_end && goal.is_none() {
+        let found = tokio::select! {
+            found = topic::Goal::find(job, &topic.partitions) => found?,
+            () = job.stopped() => return Ok(()),
+        };
         if let Some((&partition, &end)) =
-            found.iter().find(|&(&partition, &end)| writer.progress().offset(partition) > end)
+            found.ends.iter().find(|&(&partition, &end)| writer.progress().offset(partition) > end)
         {
             return Err(Error::Ahead { partition, offset: writer.progress().offset(partition), end });
         }
-        *ends = Some(found);
+        *goal = Some(found);
     }
     let mut group = GroupConfig::new(writer.version().group()).auto_commit(None);
     group.session_timeout = job.options.session_timeout.unwrap_or(group.session_timeout);
@@ -82,7 +85,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
         writer,
         consumer: consumer.buffer_bytes(share(job, FETCH_BYTES)).build().await?,
         triage: Triage::default(),
-        ends: ends.clone(),
+        ends: goal.as_ref().map(|goal| goal.ends.clone()),
         records: BTreeMap::new(),
         record_bytes: 0,
         positions: Offsets::new(),

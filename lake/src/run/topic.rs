@@ -207,21 +207,25 @@ pub(super) async fn ends(job: &Job, partitions: &[i32]) -> Result<Offsets, Error
     offsets(job.client.admin().list_end_offsets(&job.options.topic, partitions, Isolation::Committed).await?)
 }
 
-/// The [`ends`] for `--exit-at-end`. Warns if an open transaction holds back records that exist already.
-pub(super) async fn goal(job: &Job, partitions: &[i32]) -> Result<Offsets, Error> {
-    let topic = &job.options.topic;
-    let written =
-        offsets(job.client.admin().list_end_offsets(topic, partitions, Isolation::Uncommitted).await?)?;
-    let ends = ends(job, partitions).await?;
-    let held: Vec<_> =
-        ends.iter().filter(|(partition, end)| written.get(partition) > Some(end)).map(|(it, _)| it).collect();
-    if !held.is_empty() {
-        tracing::warn!(
-            "this run stops at an open transaction in the partitions {held:?} of {topic}, so later records are not loaded: \
-             see `caudal transaction list`"
-        );
+/// Where `--exit-at-end` stops.
+pub(super) struct Goal {
+    pub(super) ends: Offsets,
+    /// The partitions in which an open transaction holds back records that existed at the start.
+    held: Vec<i32>,
+}
+
+impl Goal {
+    /// Waits for the transactions that are open now.
+    pub(super) async fn find(job: &Job, partitions: &[i32]) -> Result<Goal, Error> {
+        let admin = job.client.admin();
+        let found = admin.wait_for_committed_ends(&job.options.topic, partitions, job.options.wait).await?;
+        Ok(Goal { ends: offsets(found.ends)?, held: found.held })
     }
-    Ok(ends)
+
+    /// The result of a run that has reached the ends.
+    pub(super) fn finish(self) -> Result<(), Error> {
+        if self.held.is_empty() { Ok(()) } else { Err(Error::OpenTransaction { partitions: self.held }) }
+    }
 }
 
 fn offsets(listed: EachPartition<ListedOffset>) -> Result<Offsets, Error> {

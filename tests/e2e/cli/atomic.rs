@@ -34,7 +34,8 @@ fn a_killed_load_is_invisible_and_can_run_again_at_once() {
     let broker = Fixture::new().topic(TOPIC).broker();
     let (process, _stdin) = half_loaded(&broker, "t", "");
     process.kill();
-    assert_eq!(broker.ok("consume t -e"), "");
+    let blocked = broker.run("consume t -e --wait 0s");
+    assert_eq!((blocked.code, blocked.stdout.as_str()), (4, ""));
     let document = broker.input(lines()).json("produce t --atomic");
     assert_eq!((&document["records"], &document["bytes"]), (&10.into(), &10_000.into()));
     assert_eq!(committed(&broker, "t"), lines());

@@ -154,25 +154,50 @@ async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn consume_warns_when_it_stops_at_an_open_transaction() {
+async fn consume_fails_if_it_stops_at_an_open_transaction() {
     let setup = Setup::start(1).await;
     let mut producer = setup.producer("p").await;
     producer.begin().unwrap();
     producer.send(NewRecord::to("out").partition(0).value("open")).await.unwrap();
     producer.flush().await.unwrap();
-    let warns = |flags: &str| {
-        let output = setup.run(format!("consume out {flags}"));
-        assert_eq!(output.code, 0, "{}", output.stderr);
-        output.stderr.contains("open transaction in out:0,")
+    let stops = |flags: &str| {
+        let output = setup.run(format!("consume out --wait 100ms {flags}"));
+        let is_named = output.stderr.contains("open transaction in out:0,");
+        assert_eq!(output.code, if is_named { 4 } else { 0 }, "{}", output.stderr);
+        is_named
     };
     for flags in ["-e", "-e --quiet", "-o start:end", "-e -g g", "-o @-1h:@2100-01-01", "-e -o 0:1"] {
-        assert!(warns(flags), "{flags}");
+        assert!(stops(flags), "{flags}");
     }
     for flags in ["-e --isolation uncommitted", "-o @-2h:@-1h", "-e -o 0:0"] {
-        assert!(!warns(flags), "{flags}");
+        assert!(!stops(flags), "{flags}");
     }
 
     producer.commit().await.unwrap();
     setup.completed().await;
-    assert!(!warns("-e"));
+    assert!(!stops("-e"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consume_waits_only_for_transactions_that_were_open_at_its_start() {
+    let setup = Setup::start(1).await;
+    let mut first = setup.producer("first").await;
+    let mut second = setup.producer("second").await;
+    first.begin().unwrap();
+    first.send(NewRecord::to("out").partition(0).value("first")).await.unwrap();
+    first.flush().await.unwrap();
+
+    let readers = [setup.spawn("consume out -e"), setup.spawn("consume out -e -g g")];
+    for reader in &readers {
+        wait::until("the reader waits", || wait::contains(reader.stderr(), "waiting for open transactions"));
+    }
+    second.begin().unwrap();
+    second.send(NewRecord::to("out").partition(0).value("second")).await.unwrap();
+    second.flush().await.unwrap();
+    first.commit().await.unwrap();
+
+    for reader in readers {
+        let output = reader.finish();
+        assert_eq!((output.code, output.stdout.as_str()), (0, "first\n"), "{output:?}");
+    }
 }

@@ -13,9 +13,11 @@ async fn an_operator_finds_and_aborts_the_transaction_that_blocks_a_group() {
     finished.commit().await.unwrap();
     setup.completed().await;
     write(&mut hung, "open").await;
-    assert_eq!(setup.ok("consume out -e"), "kept\nkept\n");
+    for command in ["consume out -e --wait 0s", "consume out -e --wait 0s -g g"] {
+        let held = setup.run(command);
+        assert_eq!((held.code, held.stdout.as_str()), (4, "kept\nkept\n"), "{command}");
+    }
     assert_eq!(setup.ok("consume out -e -p 0 --isolation uncommitted"), "kept\nopen\n");
-    assert_eq!(setup.ok("consume out -e -g g"), "kept\nkept\n");
     for broker in &setup.brokers {
         let admin = sdk::connect(broker).await.admin();
         wait::until_async("the explanation names the transaction", async || {
