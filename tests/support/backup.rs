@@ -38,8 +38,31 @@ impl Site {
     /// The warnings of a command that succeeds, one per line.
     #[track_caller]
     pub fn warnings(&self, line: &str) -> String {
-        let warnings = self.json(line)["warnings"].take();
-        Vec::from_iter(warnings.as_array().unwrap().iter().map(|it| it.as_str().unwrap())).join("\n")
+        warnings_of(&self.json(line))
+    }
+
+    /// The document of a command that does its work, and exits with 4 because its run is incomplete.
+    #[track_caller]
+    pub fn incomplete(&self, line: &str) -> Value {
+        let output = self.run((line, "--json"));
+        assert_eq!(output.code, 4, "{line}: {output:?}");
+        output.json()
+    }
+
+    /// The warnings of a command whose run may be incomplete. Its exit code must say whether it is.
+    #[track_caller]
+    pub fn warnings_or_gaps(&self, line: &str) -> String {
+        let output = self.run((line, "--json"));
+        assert!(matches!(output.code, 0 | 4), "{line}: {output:?}");
+        let document = output.json();
+        assert_eq!(document["incomplete"], output.code == 4, "{line}: {output:?}");
+        warnings_of(&document)
+    }
+
+    /// The warnings of a command whose run is incomplete.
+    #[track_caller]
+    pub fn gaps(&self, line: &str) -> String {
+        warnings_of(&self.incomplete(line))
     }
 
     /// The broker's time. Everything that happens afterwards has a later one.
@@ -164,7 +187,7 @@ pub fn kill_until_done(site: &Site, line: &str) {
         let process = site.spawn(line);
         wait::pause(Duration::from_millis(millis));
         let output = process.kill();
-        if output.code == 0 {
+        if output.code == 0 || (output.code == 4 && output.stderr.contains("is incomplete")) {
             return;
         }
         // The last request of a killed restore may make the topics writable under the next one.
@@ -174,4 +197,9 @@ pub fn kill_until_done(site: &Site, line: &str) {
         was_killed |= is_killed;
         assert!(Duration::from_millis(millis) < PATIENCE, "{line} does not finish");
     }
+}
+
+fn warnings_of(document: &Value) -> String {
+    let warnings = document["warnings"].as_array().unwrap();
+    Vec::from_iter(warnings.iter().map(|it| it.as_str().unwrap())).join("\n")
 }

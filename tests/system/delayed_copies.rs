@@ -49,7 +49,7 @@ fn a_backup_or_restore_of_some_of_the_topics_names_the_others() {
     let target = Site::start();
     schedule(&source);
     let partial = Directory::new();
-    let created = source.json(format!("backup create {partial} --topic later --topic tasks"));
+    let created = source.incomplete(&format!("backup create {partial} --topic later --topic tasks"));
     assert!(created["warnings"].to_string().contains("also select timer.waiting"), "{created}");
     let backup = Directory::new();
     source.ok(format!("backup create {backup}"));

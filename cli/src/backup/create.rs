@@ -106,9 +106,14 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             args.directory.display()
         ));
     }
-    if damaged_topics.is_empty() {
+    if !manifest.is_incomplete() {
         return Ok(());
     }
+    if damaged_topics.is_empty() {
+        let message = format!("run {} was added, but it is incomplete: see the warnings above", manifest.run);
+        return Err(Failure::new(Code::Partly, message));
+    }
+
     let names = Vec::from_iter(damaged_topics.iter().map(|name| format!("{name:?}"))).join(", ");
     Err(Failure::new(
         Code::Partly,

@@ -13,7 +13,7 @@ use crate::bench::Progress;
 use crate::confirm::confirm_async;
 use crate::context::Context;
 use crate::counted::counted;
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 use crate::table::Table;
 use crate::values::{Time, show_size, show_time};
 use crate::{clock, glob};
@@ -120,9 +120,23 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         summary.warnings.extend(blocked);
     }
     let (dry_run, run, restored_records) = (args.dry_run, history.run(), records.load(Ordering::Relaxed));
-    if context.json {
-        return context.print_json(&Document { dry_run, run, summary, restored_records });
+    report(context, &Document { dry_run, run, summary, restored_records })?;
+    if !summary.incomplete {
+        return Ok(());
     }
+
+    let done = if dry_run { "would be restored" } else { "was restored" };
+    let message =
+        format!("all that the backup has {done}, but its run is incomplete: see the warnings above");
+    Err(Failure::new(Code::Partly, message))
+}
+
+fn report(context: &Context, document: &Document<'_>) -> Result<(), Failure> {
+    if context.json {
+        return context.print_json(document);
+    }
+
+    let &Document { dry_run, run, summary, restored_records } = document;
     context.print_table(&table(summary))?;
     if summary.schemas > 0 {
         let verb = if dry_run { "would restore" } else { "restored" };

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::bench::Progress;
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 use crate::values::show_size;
 
 const EXAMPLES: &str = "Examples:
@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let (backup, records) =
         (Backup::open(&super::locate(context, &args.directory)?)?, Arc::new(AtomicU64::new(0)));
     let progress = Progress::start(context, "verified", Arc::clone(&records));
-    let Verified { runs, files, bytes, problems, incomplete_runs, mut warnings } =
+    let Verified { runs, files, bytes, problems, incomplete_runs, is_incomplete, mut warnings } =
         backup::verify(&backup, args.run, &records).await?;
     drop(progress);
     if let [_, next, earlier @ ..] = &incomplete_runs[..] {
@@ -60,9 +60,17 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     } else if problems.is_empty() {
         let [runs, files, records] = [(runs, "run"), (files, "data file"), (records, "record")]
             .map(|(count, noun)| counted(count, noun));
-        print(format!("intact: {runs}, {files}, {records}, {}\n", show_size(bytes)).as_bytes())?;
+        let verdict = if is_incomplete { "incomplete" } else { "intact" };
+        print(format!("{verdict}: {runs}, {files}, {records}, {}\n", show_size(bytes)).as_bytes())?;
     } else {
         problems.iter().for_each(|problem| tell(problem));
+    }
+    if problems.is_empty() && is_incomplete {
+        let message = format!(
+            "no file is damaged, but run {} is incomplete: see the warnings above, and add another run",
+            incomplete_runs[0]
+        );
+        return Err(Failure::new(Code::Partly, message));
     }
     if problems.is_empty() {
         return Ok(());

@@ -108,10 +108,10 @@ async fn a_run_during_an_unfinished_restore_does_not_save_the_partial_topic() {
     site.run(format!("{copy} now")).assert_fails(1, &format!("resume it with --run 1 --until {time},"));
     std::fs::write(&data, intact).unwrap();
 
-    assert!(site.warnings(&format!("backup create {}", Directory::new())).contains(r#""t" is left out"#));
-    assert!(site.warnings(&format!("backup create {backup}")).contains(r#""t" is kept as in run 1"#));
+    assert!(site.gaps(&format!("backup create {}", Directory::new())).contains(r#""t" is left out"#));
+    assert!(site.gaps(&format!("backup create {backup}")).contains(r#""t" is kept as in run 1"#));
     let target = Site::start();
-    assert_eq!(target.json(format!("backup restore {backup}"))["restored_records"], 30);
+    assert_eq!(target.incomplete(&format!("backup restore {backup}"))["restored_records"], 30);
     assert_eq!(target.offsets("g")[0].2, 10);
     assert_eq!(sdk::connect(&target).await.admin().describe_queue("jobs").await.unwrap().lag, Some(20));
 

@@ -40,12 +40,13 @@ async fn a_missing_object_costs_only_the_later_records_of_its_partition() {
     setup.run(format!("backup create {backup} --full")).assert_fails(4, kept);
     setup.ok(format!("backup create {backup} --topic plain --no-groups"));
     setup.run(format!("backup create {backup}")).assert_fails(4, kept);
-    assert_eq!(setup.json(format!("backup verify {backup}"))["incomplete_runs"], json!([5, 3, 2]));
+    let verified = setup.run(format!("backup verify {backup} --json"));
+    assert_eq!((verified.code, &verified.json()["incomplete_runs"]), (4, &json!([5, 3, 2])));
     assert_eq!(setup.json(format!("backup prune {backup} --keep-runs 1"))["removed_topics"], json!([]));
-    setup.run(format!("backup verify {backup} -q")).assert_fails(0, kept);
+    setup.run(format!("backup verify {backup} -q")).assert_fails(4, kept);
 
     let target = Site::start();
-    let warnings = target.warnings(&format!("backup restore {backup}"));
+    let warnings = target.gaps(&format!("backup restore {backup}"));
     assert!(warnings.contains(kept) && warnings.contains("back at those of run 1"), "{warnings}");
     assert_eq!(
         [target.ok("consume cold -e"), target.ok("consume plain -e")],

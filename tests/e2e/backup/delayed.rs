@@ -82,7 +82,7 @@ fn only_the_trims_of_other_topics_cause_warnings() {
         source.ok(format!("topic trim {topic} -p 0 --before-offset 1 --yes"));
     }
 
-    let created = source.warnings(&format!("backup create {backup}"));
+    let created = source.gaps(&format!("backup create {backup}"));
     let restored = Site::start().warnings(&format!("backup restore {backup} --until {until} --dry-run"));
     for warnings in [created, restored] {
         assert!(warnings.contains("other.waiting") && !warnings.contains("timer.waiting"), "{warnings}");

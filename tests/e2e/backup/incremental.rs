@@ -39,10 +39,14 @@ fn records_that_expire_between_two_runs_are_reported_and_new_partitions_are_copi
     site.ok("topic trim t --before-offset 3 --yes");
     site.ok("topic add-partitions t -n 1");
     site.input("e\n").ok("produce t -p 1");
-    let second = site.json(format!("backup create {backup}"));
+    let second = site.incomplete(&format!("backup create {backup}"));
     assert!(second["warnings"][0].as_str().unwrap().contains("offsets 1 to 2 were deleted"), "{second}");
-    site.ok(format!("backup restore {backup} --topic t --as copy"));
+    site.incomplete(&format!("backup restore {backup} --topic t --as copy"));
     assert_eq!([0, 1].map(|it| site.records("copy", it)), [0, 1].map(|it| site.records("t", it)));
+
+    // Records that were copied before their deletion leave no gap.
+    site.ok("topic trim t --all --yes");
+    assert_eq!(site.warnings(&format!("backup create {backup}")), "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -54,11 +58,15 @@ async fn a_run_ends_before_a_transaction_that_stays_open_and_the_next_one_copies
     write(&mut producer, "t", "open").await;
     site.input("after\n").ok("produce t -k k");
     site.ok("group seek g --topic t --to 3 --execute");
-    let first = site.json(format!("backup create {backup} --wait 0s"));
+    let first = site.incomplete(&format!("backup create {backup} --wait 0s"));
     assert!(first["warnings"][0].as_str().unwrap().contains("ends at offset 1"), "{first}");
+    let verified = site.run(format!("backup verify {backup}"));
+    assert!(verified.code == 4 && verified.stdout.starts_with("incomplete: "), "{verified:?}");
     producer.commit().await.unwrap();
     assert_eq!(site.json(format!("backup create {backup} --wait 100s"))["copied_records"], 2);
-    site.ok(format!("backup restore {backup} --topic t --as first --run 1"));
+    assert!(site.ok(format!("backup verify {backup}")).starts_with("intact: "), "the latest run is complete");
+    site.incomplete(&format!("backup verify {backup} --run 1"));
+    site.incomplete(&format!("backup restore {backup} --topic t --as first --run 1"));
     site.ok(format!("backup restore {backup} --topic t --as second"));
     assert_eq!(site.values("first"), "0:k=before;");
     assert_eq!(site.values("second"), "0:k=before;1:k=open;2:k=after;");

@@ -12,7 +12,7 @@ async fn an_incomplete_run_is_reported_for_the_topics_that_it_concerns() {
     write(&mut producer, "out", "open").await;
     assert!(site.run(format!("backup create {backup} --wait 0s -q")).stderr.contains("hold the positions"));
     assert_eq!(site.ok(format!("backup list {backup}")).matches("incomplete").count(), 1);
-    let warnings = site.warnings(&format!("backup restore {backup} -t in --as copy"));
+    let warnings = site.gaps(&format!("backup restore {backup} -t in --as copy"));
     assert!(warnings.contains(r#""writer""#) && !warnings.contains(r#""out""#), "{warnings}");
 }
 

@@ -352,7 +352,7 @@ fn a_restored_queue_is_still_one_and_repeats_no_finished_job() {
     source.input("unfinished\n").ok(format!("produce tasks --deliver-at {PAST}"));
     wait_for_jobs(&source, "jobs", &["later"]);
     let some = Directory::new();
-    let partial = source.warnings(&format!("backup create {some} --topic tasks"));
+    let partial = source.gaps(&format!("backup create {some} --topic tasks"));
     assert!(partial.contains("queue \"jobs\": also select jobs.timer.waiting, jobs.due"), "{partial}");
     let backup = Directory::new();
     assert_eq!(source.warnings(&format!("backup create {backup}")), "");

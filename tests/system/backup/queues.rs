@@ -161,13 +161,10 @@ async fn a_run_without_credentials_has_no_push_url() {
         [("--no-users", true), ("--no-credentials", false), ("--no-users --no-credentials", false)]
     {
         let (target, backup) = (Site::start(), Directory::new());
-        source.ok(format!("backup create {backup} --wait 0s {flags}"));
+        source.incomplete(&format!("backup create {backup} --wait 0s {flags}"));
         let manifest = std::fs::read_to_string(backup.path().join("manifests/000001.json")).unwrap();
         assert_eq!(manifest.contains("secret"), is_kept, "{flags}");
-        assert_eq!(
-            target.warnings(&format!("backup restore {backup}")).contains("pull subscription"),
-            !is_kept
-        );
+        assert_eq!(target.gaps(&format!("backup restore {backup}")).contains("pull subscription"), !is_kept);
         for queue in ["hook", "standby"] {
             let queue = sdk::connect(&target).await.admin().describe_queue(queue).await.unwrap().queue;
             assert_eq!(queue.annotations.get(name).map(String::as_str), is_kept.then_some(url));

@@ -15,7 +15,7 @@ use super::damaged::Damaged;
 use super::directory::Backup;
 use super::groups::{self, with_retries};
 use super::limits::{ITEMS_PER_REQUEST, READ_PARTITIONS};
-use super::manifest::{Manifest, Topic};
+use super::manifest::{Manifest, Topic, Warning};
 use super::partition::Job;
 use super::positions::{self, Blocked, Positions};
 use super::restore::SOURCE_PREFIX;
@@ -68,6 +68,8 @@ pub struct Created {
 struct Copies {
     topics: Vec<Topic>,
     warnings: Vec<String>,
+    /// What makes the run incomplete, besides damage.
+    missed: Vec<Warning>,
     damaged: Vec<Damaged>,
 }
 
@@ -127,10 +129,11 @@ pub async fn create(
         waiting.send_replace(false);
         std::future::pending().await
     };
-    let Copies { topics, mut warnings, damaged } =
+    let Copies { topics, mut warnings, missed, damaged } =
         tokio::select! { copied = copy => copied?, never = end_wait => never };
     manifest.all_topics &= topics.len() == selected;
     manifest.topics = topics;
+    manifest.warnings.extend(missed);
     damaged.iter().try_for_each(|partition| partition.record(&backup, &mut manifest))?;
     let blocked = Blocked::all(&manifest, &damaged);
     if options.records && !blocked.is_empty() {
@@ -346,7 +349,7 @@ async fn copy(
         }
     });
     let mut results = concurrently(READ_PARTITIONS, tasks).await?.into_iter();
-    let Copies { mut topics, mut warnings, mut damaged } = Copies::default();
+    let Copies { mut topics, mut warnings, mut missed, mut damaged } = Copies::default();
     for Source { mut entry, partitions, .. } in sources {
         let copied: Vec<_> = results.by_ref().take(partitions.len()).flatten().collect();
         if copied.len() < partitions.len() {
@@ -357,9 +360,12 @@ async fn copy(
         for (partition, copy) in partitions.into_iter().zip(copied) {
             entry.partitions.push(copy.entry);
             warnings.extend(copy.warnings);
+            missed.extend(
+                copy.missed.into_iter().map(|text| Warning { topic: Some(entry.name.clone()), text }),
+            );
             damaged.extend(copy.damage.map(|cause| Damaged { topic: entry.name.clone(), partition, cause }));
         }
         topics.push(entry);
     }
-    Ok(Copies { topics, warnings, damaged })
+    Ok(Copies { topics, warnings, missed, damaged })
 }

@@ -112,11 +112,16 @@ impl History {
         omitted
     }
 
-    /// The warnings that concern these topics. With all topics, that includes those about topics that a run lacks.
-    pub(super) fn warnings(&self, selected: &BTreeMap<String, String>, is_all: bool) -> Vec<String> {
+    /// What the run lacks of these topics, one line each. With all topics, that includes the topics that it omits.
+    pub(super) fn gaps(&self, selected: &BTreeMap<String, String>, is_all: bool) -> Vec<String> {
         let concerns = |name: &String| selected.contains_key(name) || (is_all && !self.names.contains(name));
         let stored = self.base.warnings.iter().filter(|it| it.topic.as_ref().is_none_or(concerns));
-        stored.map(|it| format!("run {}: {}", self.base.run, it.text)).chain(self.warnings.clone()).collect()
+        stored.map(|it| format!("run {}: {}", self.base.run, it.text)).collect()
+    }
+
+    /// The gaps, and the warnings about the runs themselves.
+    pub(super) fn warnings(&self, selected: &BTreeMap<String, String>, is_all: bool) -> Vec<String> {
+        [self.gaps(selected, is_all), self.warnings.clone()].concat()
     }
 
     /// Whether a run began after the time.

@@ -44,6 +44,8 @@ pub(super) struct Job {
 pub(super) struct Copied {
     pub(super) entry: Partition,
     pub(super) warnings: Vec<String>,
+    /// The records that were deleted before any run had copied them, one line for each range.
+    pub(super) missed: Vec<String>,
     /// Set if the entry ends at records that the cluster has lost.
     pub(super) damage: Option<caudal_client::Error>,
 }
@@ -69,6 +71,7 @@ impl Job {
         let mut cursor = Cursor::new(copied, self.target, self.is_compacted);
         let (mut has_begun, mut recopies, mut empty_fetches) = (end.is_some(), 0, 0);
         let mut skipped = Skipped::new();
+        let mut missed = Vec::new();
         let (mut fetched, mut log_start) =
             (self.read(cursor.copied.end, &mut skipped).await?, self.log_start);
         let damage = loop {
@@ -80,7 +83,9 @@ impl Job {
             let offset = cursor.copied.end;
             if let Err(reason) = cursor.advance(&read) {
                 if std::mem::take(&mut has_begun) {
-                    warnings.extend(self.describe_break(&reason));
+                    let list =
+                        if matches!(reason, Break::Overtaken(_)) { &mut missed } else { &mut warnings };
+                    list.extend(self.describe_break(&reason));
                     recopies += u32::from(reason == Break::Tombstones);
                     writer = blocking(move || writer.restart().map(|()| writer)).await?;
                 }
@@ -116,7 +121,7 @@ impl Job {
         warnings.extend(self.describe_skipped(skipped, end));
         let start = if damage.is_some() { log_start.clamp(cursor.copied.start, end) } else { log_start };
         let entry = blocking(move || writer.flush().map(|()| writer.files().entry(start, end)));
-        Ok(Copied { entry: entry.await?, warnings, damage })
+        Ok(Copied { entry: entry.await?, warnings, missed, damage })
     }
 
     /// Continues after losses that an operator has accepted, and adds them to `skipped`.

@@ -78,6 +78,8 @@ pub struct Summary {
     pub acls: usize,
     /// The schemas that it adds.
     pub schemas: u32,
+    /// Whether the run lacks records or positions of the topics. The warnings say which.
+    pub incomplete: bool,
     /// What the operator should know, one line each.
     pub warnings: Vec<String>,
 }
@@ -182,6 +184,7 @@ impl<'a> Restore<'a> {
             users: missing.users.len(),
             acls: missing.acls.len(),
             schemas: schemas.missing,
+            incomplete: !history.gaps(&options.topics, options.all_topics).is_empty(),
             warnings,
         };
         Ok(Restore {

@@ -28,6 +28,8 @@ pub struct Verified {
     pub problems: Vec<Error>,
     /// The runs that lack records or positions, although their files may be intact. The newest is first.
     pub incomplete_runs: Vec<u64>,
+    /// Whether that includes the newest run that was checked.
+    pub is_incomplete: bool,
     /// What the first of those lacks, one line each.
     pub warnings: Vec<String>,
 }
@@ -67,6 +69,7 @@ pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>)
         if verified.incomplete_runs.is_empty() {
             verified.warnings.extend(manifest.warnings.iter().map(|it| format!("run {run}: {}", it.text)));
         }
+        verified.is_incomplete |= verified.runs == 1 && manifest.is_incomplete();
         verified.incomplete_runs.extend(manifest.is_incomplete().then_some(run));
         if let Err(error) = backup.passwords(&manifest) {
             verified.report(backup.root(), error)?;

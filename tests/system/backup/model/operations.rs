@@ -233,7 +233,7 @@ impl World {
         let create = format!("backup create {} --wait 0s{full}", self.backup);
         match with_kills {
             true => kill_until_done(&self.site, &create),
-            false => println!("{}", self.site.warnings(&create)),
+            false => println!("{}", self.site.warnings_or_gaps(&create)),
         }
         // A process may be killed after it has completed its run.
         let listed = self.site.json(format!("backup list {}", self.backup));
