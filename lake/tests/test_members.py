@@ -174,7 +174,7 @@ def test_new_records_may_take_the_offsets_of_an_aborted_transaction_after_a_rest
     lake.load()
     assert offsets(lake) == {"0": 4}
     lake.broker.must("topic", "delete", lake.topic, "--yes")
-    lake.broker.must("backup", "restore", str(tmp_path / "backup"))
+    lake.broker.must("backup", "restore", str(tmp_path / "backup"), "--skip-offsets", "0")
     lake.produce({"n": 2})
     lake.load()
     assert lake.rows("_src_offset", "n") == [(0, 0), (2, 2)]

@@ -16,6 +16,8 @@ from tests.engines.checks import wait_until
 UPSERT = ("--mode", "upsert")
 long = pytest.mark.skipif(not os.environ.get("CAUDAL_LONG"), reason="waits for the cleaner or for another broker; set CAUDAL_LONG")
 
+REUSING = ("--skip-offsets", "0")
+
 
 class Source(Lake):
     """Its table is always in a directory."""
@@ -71,7 +73,7 @@ def test_a_restored_topic_continues_the_table(source, is_old):
     assert (source.numbers(), status["errors"], status["gaps"]) == ([0, 1, 2, 3, 4, 5], 1, [])
 
 
-@pytest.mark.parametrize("is_old, options", [(False, ()), (True, ()), (False, ("--skip-offsets", "100"))])
+@pytest.mark.parametrize("is_old, options", [(False, REUSING), (True, REUSING), (False, ())])
 def test_a_table_that_is_ahead_of_the_restored_topic_stops(source, is_old, options):
     source.create()
     source.put(0, 1)

@@ -22,7 +22,9 @@ fn start(directory: &Path, name: &str) -> Site {
 /// Runs `caudal backup` on the directory `runs` below `directory`.
 pub(crate) fn backup(site: &Site, directory: &Path, arguments: &str) -> Value {
     let runs = directory.join("runs");
-    site.json((format!("backup {arguments}"), [runs]))
+    // The archives list what a restore without a gap in the offsets gives.
+    let no_gap = if arguments.starts_with("restore") { "--skip-offsets 0" } else { "" };
+    site.json((format!("backup {arguments} {no_gap}"), [runs]))
 }
 
 /// Everything that a restore must bring back.

@@ -53,8 +53,13 @@ async fn a_run_with_a_damaged_partition_is_restored_and_names_the_loss() {
     archives::record(ARCHIVE, write).await;
     for fixture in archives::fixtures(ARCHIVE) {
         let site = Site::start(&fixture.path.join("target"), None);
-        assert_eq!(backup(&site, &fixture.path, "verify")["incomplete_runs"], json!([2]));
-        let warnings = backup(&site, &fixture.path, "restore")["warnings"].to_string();
+        let incomplete = |arguments: &str| {
+            let output = site.run((format!("backup {arguments} --json"), [fixture.path.join("runs")]));
+            assert_eq!(output.code, 4, "{output:?}");
+            output.json()
+        };
+        assert_eq!(incomplete("verify")["incomplete_runs"], json!([2]));
+        let warnings = incomplete("restore --skip-offsets 0")["warnings"].to_string();
         assert!(warnings.contains("damaged"), "{warnings}");
         fixture.compare("restored", &site, NEW_CLUSTER).await;
         for topic in ["cold", "plain"] {

@@ -20,6 +20,7 @@ from tests.soak.workload import Workload
 from tests.tiered import objects
 
 BACKUP_INTERVAL, RUNS_KEPT, SCAN_INTERVAL = 45, 20, 120
+INCOMPLETE = 4
 LIBRDKAFKA_READER = Path(__file__).parents[1] / "faults/librdkafka_reader.py"
 
 
@@ -93,6 +94,8 @@ class Backups(Workload):
     def backup(self, *arguments):
         """Its JSON, or None if the cluster or the bucket is unavailable."""
         code, out, error = self.site.door.run("backup", *arguments, self.url, "--json", "--timeout", "60s")
+        if code == INCOMPLETE and arguments[0] == "create":
+            return json.loads(out)
         if code not in (0, tiered.UNAVAILABLE):
             raise Broken(f"caudal backup {arguments[0]} exited with {code}: {error}")
         if code:
@@ -127,7 +130,7 @@ class Backups(Workload):
 
     def restore(self, run):
         with closing(self.site.other_cluster("restored")) as cluster:
-            cluster.must("backup", "restore", self.url, "--run", str(run), "--yes")
+            cluster.must("backup", "restore", self.url, "--run", str(run), "--yes", "--replicas", "1", "--skip-offsets", "0")
             return views.read_copy(f"backup {run}", cluster, self.topics, **self.runs[run])
 
 

@@ -69,17 +69,20 @@ async fn a_cluster_is_backed_up_under_load_destroyed_and_restored_into_a_smaller
 
     let target = Site(Fixture::new().setting("topic.retention.ms=60000").cluster(1));
     assert_eq!(target.json(format!("backup verify {backup}"))["runs"], 5);
-    target.ok(format!("backup restore {backup} --dry-run"));
+    target.run(format!("backup restore {backup}")).assert_fails(1, "pass --replicas 1");
+    target.ok(format!("backup restore {backup} --replicas 1 --dry-run"));
     assert_eq!(target.everything().await, [""; 0]);
-    target.ok(format!("backup restore {backup}"));
+    target.ok(format!("backup restore {backup} --replicas 1 --skip-offsets 0"));
     assert_eq!(target.everything().await, everything);
     assert_eq!(target.offsets("billing"), offsets);
     assert!(!target.values("payments").contains("aborted"));
     assert_eq!(target.input("new\n").ok("produce empty -p 0 --print %o"), "0");
 
-    target.ok(format!("backup restore {backup} --run 2 --topic orders --as early"));
+    target.ok(format!("backup restore {backup} --run 2 --topic orders --as early --replicas 1"));
     for (partition, all) in orders.iter().enumerate() {
         let early = target.records("early", partition);
         assert!(!early.is_empty() && all.starts_with(&early), "partition {partition}");
     }
+    let offset: usize = target.input("new\n").ok("produce early -p 0 --print %o").parse().unwrap();
+    assert!(offset > 1_000_000, "offset {offset} may have been used after the run");
 }

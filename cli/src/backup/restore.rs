@@ -44,7 +44,7 @@ pub(crate) struct Args {
     /// Restore the records, settings and positions of this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<Time>,
-    /// The replication factor [default: the original one, if the cluster has enough brokers]
+    /// The replication factor [default: the original one]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     replicas: Option<i32>,
     /// Enable tiered storage, with the same local retention, for the topics that had it
@@ -63,7 +63,7 @@ pub(crate) struct Args {
     #[arg(long)]
     skip_existing: bool,
     /// Leave this many offsets unused after the backup's end, so that the offsets of lost records are not reused
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     skip_offsets: u32,
     /// Show what would be restored without changing anything
     #[arg(long)]

@@ -14,7 +14,7 @@ async fn a_backup_and_a_restore_resume_after_a_kill_at_any_point() {
     kill_until_done(&source, &format!("backup create {backup}"));
     assert_eq!(source.json(format!("backup verify {backup}"))["records"], 8000);
     // A kill may come after the topics have become writable.
-    kill_until_done(&target, &format!("backup restore {backup} --skip-existing"));
+    kill_until_done(&target, &format!("backup restore {backup} --skip-existing --skip-offsets 0"));
     assert!(target.everything().await == source.everything().await);
     assert_eq!(target.offsets("g"), source.offsets("g"));
 }

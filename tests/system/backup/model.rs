@@ -38,7 +38,11 @@ async fn restores_to_random_runs_and_times_match_the_model() {
                 check(&world.model, &world.backup, &target, by_time, &mut random).await;
             }
         }
-        target.ok(format!("backup verify {}", world.backup));
+        let verified = target.run(format!("backup verify {} --json", world.backup));
+        assert!(
+            matches!(verified.code, 0 | 4) && verified.json()["problems"] == serde_json::json!([]),
+            "{verified:?}"
+        );
     }
 }
 
@@ -51,12 +55,12 @@ async fn check(model: &Model, backup: &Directory, target: &Site, by_time: bool, 
         let run = model.runs[random.below(model.runs.len() as u64) as usize];
         (run.step, format!("--run {}", run.number))
     };
-    let restore = format!("backup restore {backup} {flags} --skip-existing");
+    let restore = format!("backup restore {backup} {flags} --skip-existing --skip-offsets 0");
     println!("restore step {step} with {flags}");
     if random.chance(1, 6) {
         kill_until_done(target, &restore);
     } else {
-        println!("{}", target.warnings(&restore));
+        println!("{}", target.warnings_or_gaps(&restore));
     }
     model.check(step, by_time, &read(target).await);
     target.ok("queue delete jobs --yes");

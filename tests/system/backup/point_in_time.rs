@@ -30,12 +30,13 @@ async fn a_mistake_after_the_time_changes_neither_records_nor_settings_nor_queue
     }
     site.ok("topic trim trimmed --before-offset 101 --yes");
     site.ok("topic alter --yes mistyped --set retention.ms=30m");
-    for _ in 0..3 {
+    site.incomplete(&format!("backup create {backup}"));
+    for _ in 0..2 {
         site.ok(format!("backup create {backup}"));
     }
     for release in ["this one", "0.3"] {
         let target = Site::start();
-        let warnings = target.warnings(&format!("backup restore {backup} --until {time}"));
+        let warnings = target.warnings(&format!("backup restore {backup} --until {time} --skip-offsets 0"));
         assert_eq!(target.everything().await, expected, "{release}");
         assert_eq!(target.offsets("g"), offsets);
         assert_eq!(sdk::connect(&target).await.admin().describe_queue("jobs").await.unwrap().lag, Some(100));
@@ -64,7 +65,7 @@ async fn a_topic_or_partition_that_was_created_between_a_run_and_the_time_is_res
     assert_eq!(site.json(format!("backup create {backup} --full"))["copied_records"], 6);
     site.ok("topic delete new --yes");
     site.ok(format!("backup create {backup}"));
-    target.ok(format!("backup restore {backup} --until {time}"));
+    target.ok(format!("backup restore {backup} --until {time} --skip-offsets 0"));
     assert_eq!(target.everything().await, expected);
 }
 
@@ -130,6 +131,6 @@ async fn changes_right_after_the_time_of_a_run_are_not_restored_to_that_time() {
     create(&sdk::connect(&site).await, &Location::directory(backup.path()), &options, &Arc::default())
         .await
         .unwrap();
-    target.ok(format!("backup restore {backup} --until {time}"));
+    target.ok(format!("backup restore {backup} --until {time} --skip-offsets 0"));
     assert_eq!(target.everything().await, expected);
 }

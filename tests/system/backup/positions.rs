@@ -23,7 +23,7 @@ fn process(site: &Site, offset: i64) {
 /// The offsets of the group and the queue after a restore, the number of results, and the warnings.
 async fn restored(backup: &Directory, flags: &str) -> ([i64; 3], String) {
     let site = Site::start();
-    let warnings = site.warnings(&format!("backup restore {backup} {flags}"));
+    let warnings = site.warnings_or_gaps(&format!("backup restore {backup} {flags} --skip-offsets 0"));
     let queue = sdk::connect(&site).await.admin().describe_queue("jobs").await.unwrap();
     let results = site.values("out").matches("result").count() as i64;
     ([site.offsets("g")[0].2, queue.partitions[0].start_offset, results], warnings)
@@ -52,7 +52,7 @@ async fn committed_transactions_behind_an_open_one_do_not_advance_their_group() 
     wait::until("the last commit is visible", || wait::equal(site.offsets("g")[0].2, 200));
     site.ok("queue seek jobs --to end --execute");
 
-    let created = site.warnings(&format!("backup create {backup} --wait 0s"));
+    let created = site.gaps(&format!("backup create {backup} --wait 0s"));
     let (positions, repeated) = restored(&backup, "").await;
     assert_eq!(positions, [0, 0, 0]);
     for warnings in [created, repeated] {
@@ -72,20 +72,20 @@ async fn positions_advance_although_a_transaction_is_open_during_every_run() {
     site.ok(&create);
     write(&mut producer, "out", "open").await;
     process(&site, 20);
-    site.ok(&create);
-    site.ok(format!("{create} --no-groups"));
+    site.incomplete(&create);
+    site.incomplete(&format!("{create} --no-groups"));
     process(&site, 30);
-    assert!(site.warnings(&create).contains("those of run 1"));
+    assert!(site.gaps(&create).contains("those of run 1"));
     assert_eq!(restored(&backup, "").await.0, [10, 10, 1]);
 
     producer.commit().await.unwrap();
     write(&mut producer, "out", "open").await;
     process(&site, 40);
-    assert!(site.warnings(&create).contains("those of run 2"));
+    assert!(site.gaps(&create).contains("those of run 2"));
     assert_eq!(restored(&backup, "").await.0, [20, 20, 3]);
 
     process(&site, 5);
-    site.ok(&create);
+    site.incomplete(&create);
     assert_eq!(restored(&backup, "").await.0, [5, 5, 3], "a seek backwards is not undone");
 }
 
@@ -99,7 +99,7 @@ async fn a_run_without_the_high_watermark_provides_positions_only_if_it_is_older
     write(&mut producer, "out", "open").await;
     process(&site, 20);
     site.ok(format!("backup create {backup} --topic in"));
-    site.ok(format!("backup create {backup} --wait 0s"));
+    site.incomplete(&format!("backup create {backup} --wait 0s"));
     assert_eq!(restored(&backup, "").await.0, [10, 10, 1]);
 }
 

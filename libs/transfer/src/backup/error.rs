@@ -29,6 +29,11 @@ pub enum Error {
          pass --no-queues"
     )]
     ForwardingTopic { queue: String, topic: String },
+    #[error(
+        "the cluster has too few brokers for the replication factor {original} of topic {topic:?}: start more brokers, or \
+         pass --replicas {fitting}"
+    )]
+    TooFewBrokers { topic: String, original: i32, fitting: i32 },
     #[error("cannot copy users and ACLs: {cause}; pass --no-users to omit them")]
     Users { cause: caudal_client::Error },
     #[error("cannot copy schemas (pass --no-schemas to continue without them): {cause}")]

@@ -49,7 +49,7 @@ pub struct RestoreOptions {
     pub topics: BTreeMap<String, String>,
     /// Whether the user asked for all topics, rather than naming some.
     pub all_topics: bool,
-    /// The replication factor; by default the original one, as far as the cluster has brokers.
+    /// The replication factor; by default the original one.
     pub replicas: Option<i32>,
     /// Whether topics that had tiered storage get it again.
     pub tiered_storage: bool,
@@ -329,7 +329,7 @@ async fn plan_topic(
     }
     let omitted = tiering::select(&mut spec.config, options.tiered_storage);
     warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));
-    fit(&mut spec, state.topic().replicas, brokers, warnings);
+    fit(&mut spec, state.topic().replicas, brokers, warnings)?;
     validate(client, &spec).await?;
     Ok(Some((spec, state)))
 }
@@ -360,18 +360,20 @@ async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_clien
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
 
-/// Fits a topic to the size of the cluster.
-fn fit(spec: &mut TargetSpec, original: i32, brokers: usize, warnings: &mut Vec<String>) {
+/// Gives a topic its replication factor. Only the user may lower it.
+fn fit(
+    spec: &mut TargetSpec,
+    original: i32,
+    brokers: usize,
+    warnings: &mut Vec<String>,
+) -> Result<(), Error> {
     let name = &spec.name;
-    let replicas = *spec.replicas.get_or_insert_with(|| {
-        let fitting = [5, 3].into_iter().find(|&it| it <= original && it as usize <= brokers).unwrap_or(1);
-        if fitting < original {
-            warnings.push(format!(
-                "topic {name:?}: too few brokers for replication factor {original}; using {fitting}"
-            ));
-        }
-        fitting
-    });
+    if spec.replicas.is_none() && original.unsigned_abs() as usize > brokers {
+        let fitting = if brokers >= 3 { 3 } else { 1 };
+        return Err(Error::TooFewBrokers { topic: name.clone(), original, fitting });
+    }
+
+    let replicas = *spec.replicas.get_or_insert(original);
     let required = spec.config.get(MIN_INSYNC_REPLICAS).and_then(|value| value.parse::<i32>().ok());
     if required.is_some_and(|required| required > replicas / 2 + 1) {
         spec.config.remove(MIN_INSYNC_REPLICAS);
@@ -379,4 +381,5 @@ fn fit(spec: &mut TargetSpec, original: i32, brokers: usize, warnings: &mut Vec<
             "topic {name:?}: {MIN_INSYNC_REPLICAS} is omitted, because it needs more replicas"
         ));
     }
+    Ok(())
 }
