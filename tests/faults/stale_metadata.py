@@ -24,10 +24,10 @@ def count(cluster, topic):
     return len(cluster.must("consume", topic, "-o", "start", "-e").splitlines())
 
 
-def change(cluster, *command):
-    """The command must succeed, and name the broker that it has not reached."""
+def change(cluster, *command, expected=0):
+    """The command must exit with this code, and name the broker that it has not reached."""
     code, _, errors = cluster.healthy.run(*command)
-    if code != 0 or f"node {cluster.victim.node} has not confirmed" not in errors:
+    if code != expected or f"node {cluster.victim.node} has not confirmed" not in errors:
         raise Broken(f"`{' '.join(command)}` exited with code {code}, and must name node {cluster.victim.node}: {errors}")
 
 
@@ -61,7 +61,7 @@ def run(binary, directory):
         with cluster.cut(controller):
             began = time.monotonic()
             change(cluster, "topic", "alter", *kept, "--set", "retention.ms=-1")
-            change(cluster, "user", "delete", "alice", "--yes")
+            change(cluster, "user", "delete", "alice", "--yes", expected=4)
             cluster.wait_until("the victim rejects the deleted user", lambda: not accepts_user())
             print(f"  seconds: from the cut until the deleted user had given up {time.monotonic() - began:.1f}", flush=True)
             change(cluster, "topic", "delete", "recreated", "--yes")

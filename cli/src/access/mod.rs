@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use rights::Rights;
 pub(crate) use rights::command;
 
-use crate::cluster::outdated::warn_of_outdated_nodes;
+use crate::cluster::outdated::confirm_revocation;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -109,18 +109,21 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 
 async fn add(context: &Context, rules: Vec<Rule>) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let added = admin.alter_rules(&[], &rules).await?.added;
-    if rules.iter().any(|rule| rule.deny) {
-        warn_of_outdated_nodes(&admin).await;
-    }
-    if let Some(rule) = rules.first().filter(|rule| rule.deny)
+    let deny = rules.iter().find(|rule| rule.deny).cloned();
+    if let Some(rule) = &deny
         && admin.explain_access(rule).await.is_ok_and(|explanation| explanation.admin)
     {
-        context.note(&format!("warning: {} is an admin, and rules do not apply to admins", rule.user));
+        return Err(Failure::refused(format!(
+            "nothing was denied: {} is an admin, and ACLs do not apply to admins; first run `caudal user alter` with \
+             --admin=false",
+            rule.user
+        )));
     }
+
+    let added = admin.alter_rules(&[], &rules).await?.added;
     show(context, rules, json!({"added": added}))?;
     context.note(&format!("added {}", counted(added.into(), "rule")));
-    Ok(())
+    if deny.is_some() { confirm_revocation(&admin).await } else { Ok(()) }
 }
 
 /// A mistyped name must not look like a right that has ended. So every rule must exist.
@@ -134,10 +137,9 @@ async fn revoke(context: &Context, rules: Vec<Rule>) -> Result<(), Failure> {
         )));
     }
     let removed = admin.alter_rules(&rules, &[]).await?.removed;
-    warn_of_outdated_nodes(&admin).await;
     show(context, rules, json!({"removed": removed}))?;
     context.note(&format!("removed {}", counted(removed.into(), "rule")));
-    Ok(())
+    confirm_revocation(&admin).await
 }
 
 fn show(context: &Context, rules: Vec<Rule>, mut document: Value) -> Result<(), Failure> {

@@ -12,7 +12,7 @@ use caudal_client::administration::access::UserKey;
 use serde_json::{Value, json};
 
 use super::certificate::default_file;
-use crate::cluster::outdated::warn_of_outdated_nodes;
+use crate::cluster::outdated::confirm_revocation;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::{Code, Failure};
@@ -148,9 +148,11 @@ pub(super) async fn revoke(context: &Context, name: &str, id: &str, yes: bool) -
     let admin = context.connect().await?.admin();
     confirm(&format!("revoke key {id} of user {name}, which stops the clients that use it"), yes)?;
     admin.revoke_user_key(name, id).await?;
-    warn_of_outdated_nodes(&admin).await;
     context.note(&format!("revoked key {id} of user {name}"));
-    if context.json { context.print_json(&json!({"user": name, "revoked": id})) } else { Ok(()) }
+    if context.json {
+        context.print_json(&json!({"user": name, "revoked": id}))?;
+    }
+    confirm_revocation(&admin).await
 }
 
 fn document(key: &UserKey) -> Value {

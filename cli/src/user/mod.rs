@@ -19,7 +19,7 @@ use serde_json::json;
 use login::Login;
 use properties::Properties;
 
-use crate::cluster::outdated::warn_of_outdated_nodes;
+use crate::cluster::outdated::confirm_revocation;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -127,29 +127,32 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Alter { name, properties } => {
             let admin = context.connect().await?.admin();
             let user = properties.apply(admin.user(name)).alter().await?;
-            warn_of_outdated_nodes(&admin).await;
-            list::show_one(context, user)
+            list::show_one(context, user)?;
+            confirm_revocation(&admin).await
         }
         Verb::Password { name, login, keep_old } => {
             let change =
                 async |user: UserBuilder| user.keep_old_password(keep_old.unwrap_or_default()).alter().await;
             let old = list::old_password(&login.set(context, &name, change).await?);
-            if let Ok(client) = context.connect().await {
-                warn_of_outdated_nodes(&client.admin()).await;
-            }
             context.note(&format!(
                 "changed the password of {name}; {}",
                 old.as_deref().unwrap_or("the old password is no longer valid")
             ));
-            Ok(())
+            // Users who have changed their own password can no longer connect.
+            match context.connect().await {
+                Ok(client) => confirm_revocation(&client.admin()).await,
+                Err(_) => Ok(()),
+            }
         }
         Verb::Delete { name, yes } => {
             let admin = context.connect().await?.admin();
             confirm(&format!("delete user {name} and its ACL rules, credentials and certificates"), yes)?;
             admin.delete_user(&name).await?;
-            warn_of_outdated_nodes(&admin).await;
             context.note(&format!("deleted user {name}"));
-            if context.json { context.print_json(&json!({"deleted": name})) } else { Ok(()) }
+            if context.json {
+                context.print_json(&json!({"deleted": name}))?;
+            }
+            confirm_revocation(&admin).await
         }
         Verb::Certificate(args) => certificate::run(context, args).await,
         Verb::Key(args) => keys::create(context, args).await,

@@ -169,6 +169,10 @@ fn rules_decide_and_are_explained() {
     host.ok("produce orders-eu");
     assert_eq!(host.ok("--profile ana consume orders-eu -g billing -n 1"), "one\n");
 
+    host.ok("user create boss --admin --no-password");
+    refused(&host, "access deny boss all wages", "boss is an admin");
+    assert_eq!(host.json("access list boss")["rules"], json!([]));
+
     host.ok("access deny * all orders-secret");
     denied("consume orders-secret");
     let explained = host.json("access explain ana consume orders-eu orders-secret");
