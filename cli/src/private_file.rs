@@ -1,8 +1,9 @@
 //! Writes files that hold secrets: no other user can read them at any moment.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
 use crate::failure::Failure;
@@ -56,4 +57,17 @@ fn folder(path: &Path) -> io::Result<File> {
 /// The failure to write a file.
 pub(crate) fn failed(path: &Path, error: io::Error) -> Failure {
     Failure::io(&format!("cannot write {}", path.display()), error)
+}
+
+/// Call this before printing a secret: a shell creates the file of a redirection with mode 0644.
+pub(crate) fn restrict_stdout() -> Result<(), Failure> {
+    let restrict = || {
+        let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        let metadata = stdout.metadata()?;
+        if metadata.is_file() && metadata.mode() & 0o077 != 0 {
+            stdout.set_permissions(Permissions::from_mode(metadata.mode() & 0o700))?;
+        }
+        Ok(())
+    };
+    restrict().map_err(|error| Failure::io("cannot keep other users from reading the output file", error))
 }

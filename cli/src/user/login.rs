@@ -161,6 +161,10 @@ impl Login {
             None => None,
         };
 
+        if settings.is_some() || (is_drawn && profile.is_none()) {
+            crate::private_file::restrict_stdout()?;
+        }
+
         let user = change(admin.user(name).password(password.expose())).await?;
 
         if let Some((saving, profile)) = saving.zip(profile.as_ref()) {

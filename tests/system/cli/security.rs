@@ -348,3 +348,21 @@ fn a_planted_password_is_in_no_log_error_metric_dump_or_file() {
     }
     assert!(with_users >= 2, "the catalog and the audit trail were searched");
 }
+
+#[test]
+fn only_the_owner_can_read_a_file_that_receives_a_password() {
+    let broker = Fixture::new().secured().broker();
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("out");
+    let shell =
+        broker.wrapped(["sh", "-c", r#"umask 022; rm -f "$0"; exec "$@" > "$0""#, file.to_str().unwrap()]);
+
+    for (command, mode) in
+        [("user create ann --for env", 0o600), ("user password ann", 0o600), ("user list", 0o644)]
+    {
+        shell.ok(command);
+        let metadata = fs::metadata(&file).unwrap();
+        assert!(metadata.len() > 0, "{command}");
+        assert_eq!(metadata.permissions().mode() & 0o777, mode, "{command}");
+    }
+}
