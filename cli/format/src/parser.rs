@@ -146,6 +146,11 @@ impl<R: BufRead> Parser<R> {
                         Field::Value => lengths.value,
                     };
                     let bytes = self.text(extent, length, last)?;
+                    // A record of such a format is one line, so the key's delimiter was found in a later one.
+                    if self.skips_blank_lines && matches!(field, Field::Key) && bytes.contains(&b'\n') {
+                        let what = "the line has no key delimiter: correct it or --format; a key with a newline needs its length (%K)";
+                        return Err(StepError::What(what.to_owned()));
+                    }
                     put(*field, *coding, bytes, record)?;
                 }
                 Step::Headers(inner) => self.headers(inner, lengths.headers, record)?,

@@ -1,6 +1,5 @@
 //! The thread that reads stdin and parses it.
 
-use std::cell::Cell;
 use std::io::{self, BufReader, Cursor, Read};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
@@ -109,21 +108,12 @@ fn open(mut input: impl Read, steps: Steps, warn: &impl Fn(&str), groups: &Group
         warn(warning);
     }
     let input = BufReader::with_capacity(READ_BYTES, Cursor::new(beginning).chain(input));
-    let joined = Cell::new(false);
     let warn = |record: &Input| {
-        if !lines {
-            return;
-        }
-        if record.line == 1
+        if lines
+            && record.line == 1
             && let Some(warning) = saved::of_line_end(record)
         {
             warn(warning);
-        }
-        if !joined.get()
-            && let Some(warning) = saved::of_joined_lines(record)
-        {
-            joined.set(true);
-            warn(&warning);
         }
     };
     pump(Parser::new(input, steps), &warn, groups);

@@ -46,19 +46,6 @@ pub(super) fn of_line_end(first: &Input) -> Option<&'static str> {
     )
 }
 
-/// The warning for a record whose key includes a line end. If a line has no text that ends the key, the next line is added to
-/// it.
-pub(super) fn of_joined_lines(record: &Input) -> Option<String> {
-    let joined = record.key.as_ref().is_some_and(|key| key.contains(&b'\n'));
-    joined.then(|| {
-        format!(
-            "warning: input line {} has no key delimiter, so the next line became part of its key; \
-             further occurrences are not reported",
-            record.line
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

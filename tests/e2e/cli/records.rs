@@ -34,10 +34,10 @@ fn what_an_editor_adds_to_a_file_is_named_and_utf_16_is_not_written() {
     assert_eq!(broker.ok("consume t -o 2 -e"), "three\n", "nothing was written");
     broker.input(b"\x02\xff\xfe").ok("produce t -f %V{byte}%v");
 
-    let ran = broker.input("a:1\nno key\nb:2\nnone\nc:3\n").run(r"produce t -f %k:%v\n");
-    let warnings: Vec<&str> = ran.stderr.lines().filter(|line| line.starts_with("warning: ")).collect();
-    assert_eq!((ran.code, warnings.len()), (0, 1), "{}", ran.stderr);
-    assert!(warnings[0].contains("input line 2 has no key delimiter"), "{}", ran.stderr);
+    let error = broker.input("a:1\nno key\nb:2\n").fails(r"produce t -f %k:%v\n", 4);
+    assert!(error.contains("input line 2: the line has no key delimiter"), "{error}");
+    assert_eq!(broker.ok("consume t -o -1 -e -f %k=%v;"), "a=1;");
+    broker.input("610a62:1\n").ok(r"produce t -f %k{hex}:%v\n");
 
     broker.input("d:4\n\ne:5\n\n").ok(r"produce t -f %k:%v\n");
     assert_eq!(broker.ok("consume t -o -2 -e -f %k=%v;"), "d=4;e=5;");
