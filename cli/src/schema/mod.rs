@@ -41,7 +41,7 @@ enum Command {
     Register(register::Args),
     /// Check that a schema is valid and compatible, without registering it
     #[command(after_help = EXAMPLES)]
-    Check(register::Args),
+    Check(register::CheckArgs),
     /// Show or set which changes a subject allows
     #[command(after_help = EXAMPLES)]
     Compatibility(change::LevelArgs),
@@ -61,7 +61,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Command::List(args) => read::list(context, registry, args).await,
         Command::Show(args) => read::show(context, registry, args).await,
         Command::Register(args) => register::register(context, registry, args).await,
-        Command::Check(args) => register::check(context, registry, &args.subject, &args.load().await?).await,
+        Command::Check(args) => register::check(context, registry, &args).await,
         Command::Compatibility(args) => change::level(context, registry, args).await,
         Command::Mode(args) => change::mode(context, registry, args).await,
         Command::Delete(args) => change::delete(context, &client, args).await,

@@ -31,6 +31,15 @@ pub(super) struct Args {
     references: Vec<SchemaReference>,
 }
 
+#[derive(Debug, clap::Args)]
+pub(super) struct CheckArgs {
+    #[command(flatten)]
+    schema: Args,
+    /// Accept a subject that has no versions yet [default: fail, because its name may be misspelled]
+    #[arg(long)]
+    allow_new: bool,
+}
+
 /// The other commands would take a subject named `x@1` for a version of `x`.
 pub(crate) fn parse_subject(text: &str) -> Result<String, &'static str> {
     match text.parse::<Selector>() {
@@ -156,7 +165,7 @@ pub(super) async fn register(
     let (version, id, created) = match registry.register(subject, &file.definition).await {
         Ok(it) => (it.version, it.id, it.created),
         Err(error) if error.reason() == Some(Reason::IncompatibleSchema) => {
-            return check(context, registry, subject, &file).await.and(Err(error.into()));
+            return compare(context, registry, subject, &file).await.and(Err(error.into()));
         }
         Err(error) => return Err(file.failure(error)),
     };
@@ -180,15 +189,29 @@ pub(super) async fn register(
 pub(super) async fn check(
     context: &Context,
     registry: &SchemaRegistry,
+    args: &CheckArgs,
+) -> Result<(), Failure> {
+    let subject = &args.schema.subject;
+    let file = args.schema.load().await?;
+    if !args.allow_new && registry.subject(subject).await?.subjects.is_empty() {
+        return Err(Failure::refused(format!(
+            "subject {subject} has no versions to compare with: see `caudal schema list`, or pass --allow-new for its first \
+             version"
+        )));
+    }
+    compare(context, registry, subject, &file).await
+}
+
+/// Prints whether the schema is compatible with the subject, and fails if it is not.
+async fn compare(
+    context: &Context,
+    registry: &SchemaRegistry,
     subject: &str,
     file: &SchemaFile,
 ) -> Result<(), Failure> {
     let checked =
         registry.check(subject, &file.definition, None).await.map_err(|error| file.failure(error))?;
     let (level, found) = (&checked.compatibility, &checked.incompatibilities);
-    if registry.subject(subject).await?.subjects.is_empty() {
-        context.note(&format!("subject {subject} has no versions yet, so any valid schema is compatible"));
-    }
     let (mut table, mut problems) = (Table::new(&["field", "problem"]), Vec::new());
     for it in found {
         table.row([if it.path.is_empty() { "-" } else { &it.path }.to_owned(), it.problem.clone()]);

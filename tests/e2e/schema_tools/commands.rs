@@ -16,6 +16,8 @@ fn an_incompatible_change_is_explained_by_field_and_not_registered() {
     assert_eq!(broker.ok("schema compatibility s --set forward-transitive"), "FORWARD_TRANSITIVE\n");
     assert_eq!(broker.ok("schema compatibility"), "BACKWARD\n");
     broker.input(&required).ok("schema check s -");
+    assert!(broker.input(&required).fails("schema check misspelled -", 1).contains("pass --allow-new"));
+    broker.input(&required).ok("schema check new - --allow-new");
     let versions =
         |flags| broker.run(format!("schema list --json {flags}")).json()["subjects"][0]["versions"].clone();
     assert_eq!(versions(""), json!([1]));
