@@ -1,7 +1,7 @@
 # The image of a broker: the static binaries caudal and caudal-lake, and packages/container.toml.
 #
 #   docker build -f packages/Dockerfile -t caudal .
-#   docker run -p 7171:7171 -p 9092:9092 -v caudal:/var/lib/caudal caudal
+#   docker run -e CAUDAL_CLUSTER_KEY -p 7171:7171 -p 9092:9092 -v caudal:/var/lib/caudal caudal
 FROM rust:1-slim AS build
 WORKDIR /caudal
 COPY . .

@@ -67,7 +67,7 @@ jobs:
           packages/image.sh target/release/caudal "$RUNNER_TEMP/stage/image"
           docker buildx build --load --file packages/Dockerfile --build-context "build=$RUNNER_TEMP/stage" \
             --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --tag "$tag" .
-          docker run --rm "$tag" --check
+          docker run --rm -e CAUDAL_ALLOW_INSECURE=true "$tag" --check
           docker save --output "$RUNNER_TEMP/image.tar" "$tag"
       - uses: actions/upload-artifact@v4
         with:

@@ -54,7 +54,7 @@ def test_the_volume_keeps_records_when_the_container_is_killed_or_stopped(podman
 
 def test_any_uid_can_write_to_the_data_directory(podman):
     # Docker gives a new volume the owner and the mode of the image's directory. Podman would give it to the container's user.
-    podman("run", "-d", "--name=caudal", "--image-volume=ignore", "--user=1000680000", "caudal")
+    podman("run", "-d", "--name=caudal", "--image-volume=ignore", "--user=1000680000", "--env=CAUDAL_ALLOW_INSECURE=true", "caudal")
     podman.wait_until_healthy("caudal")
     podman("exec", "caudal", "caudal", "topic", "create", "orders")
 

@@ -19,7 +19,7 @@ WITHOUT_IPV6 = seccomp.without("EAFNOSUPPORT", "AF_INET6")
 
 class ImageBroker(Broker):
     def __init__(self, *settings, name="data", wrap=()):
-        super().__init__(BINARY, name, f"{name}.log", wrap, ["shards=2", "peer.listen=[::]:7172", *settings])
+        super().__init__(BINARY, name, f"{name}.log", wrap, ["shards=2", "security.allow_insecure=true", "peer.listen=[::]:7172", *settings])
 
     def command(self):
         return [*self.wrap, BINARY, "serve", "-c", CONFIGURATION, "--data-dir", self.data, *(f"--set={one}" for one in self.settings)]

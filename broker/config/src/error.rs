@@ -93,7 +93,8 @@ pub enum ConfigError {
     #[error(
         "{key}={address} is reachable from the network, but there is no cluster key: copy the cluster's cluster.key \
          next to the configuration file, or for a new cluster create it with `caudal security init`; on a trusted \
-         network you can set security.allow_insecure=true instead"
+         network you can set security.allow_insecure=true instead. For a container, pass `-e CAUDAL_CLUSTER_KEY` or \
+         `-e CAUDAL_ALLOW_INSECURE=true` to `docker run`"
     )]
     Exposed {
         /// The key.

@@ -50,6 +50,9 @@ pub(crate) struct Args {
     /// Override a setting; can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<Pair>,
+    /// Admit anyone from the network if there is no cluster key; same as --set security.allow_insecure=true
+    #[arg(long, env = "CAUDAL_ALLOW_INSECURE")]
+    allow_insecure: bool,
     /// Log format [default: the log.format setting]
     #[arg(long, value_enum, value_name = "FORMAT")]
     log_format: Option<LogFormat>,
@@ -62,6 +65,7 @@ pub(crate) struct Args {
 pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Failure> {
     let mut sets: Vec<String> = args.set.iter().map(|pair| format!("{}={}", pair.key, pair.value)).collect();
     sets.extend(args.seeds.iter().map(|seeds| format!("cluster.seeds={seeds}")));
+    sets.extend(args.allow_insecure.then(|| "security.allow_insecure=true".to_owned()));
     let mut draft = Draft::load(args.config.as_deref(), &sets).map_err(cannot_start)?;
     if let Some(dir) = &args.data_dir {
         let wrong = |why| Failure::refused(format!("--data-dir {}: {why}", dir.display()));

@@ -35,6 +35,21 @@ fn a_configuration_is_checked_without_a_start() {
     assert!(refused.stderr.contains("shards=many"), "{}", refused.stderr);
 }
 
+#[test]
+fn the_container_is_open_only_on_request() {
+    let check =
+        ["serve", "--check", "-c", concat!(env!("CARGO_MANIFEST_DIR"), "/../packages/container.toml")];
+    for cli in [Cli::offline(), Cli::offline().env("CAUDAL_ALLOW_INSECURE", "false")] {
+        let error = cli.fails(check, 1);
+        assert!(
+            error.contains("-e CAUDAL_CLUSTER_KEY") && error.contains("-e CAUDAL_ALLOW_INSECURE=true"),
+            "{error}"
+        );
+    }
+
+    Cli::offline().env("CAUDAL_ALLOW_INSECURE", "true").ok(check);
+}
+
 /// The complete lines of a broker's log.
 fn log_lines(broker: &Broker) -> Vec<String> {
     broker.log().split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::to_owned).collect()
