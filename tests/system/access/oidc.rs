@@ -54,7 +54,9 @@ impl Mock {
                 while !head.ends_with("\r\n\r\n")
                     && stream.read_line(&mut head).await.is_ok_and(|bytes| bytes > 0)
                 {}
-                if head.starts_with("GET /keys?tenant=1 HTTP/1.1\r\nhost: 127.0.0.1:") {
+                if head.starts_with("GET /keys?tenant=1 HTTP/1.1\r\n")
+                    && head.contains("\r\nhost: 127.0.0.1:")
+                {
                     requests.fetch_add(1, Ordering::SeqCst);
                     let response = response.lock().unwrap().clone();
                     drop(stream.write_all(response.as_bytes()).await.and(stream.flush().await));
