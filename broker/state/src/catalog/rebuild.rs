@@ -35,6 +35,9 @@ impl Catalog {
     /// Restores what it can from `logs`, the records of the only broker's logs. A topic whose name is lost gets one that
     /// contains its id.
     pub fn rebuild(&mut self, node: NodeId, logs: &BTreeMap<PartitionId, PartitionMeta>, now_ms: i64) {
+        // No older broker can object, and the lost commands may have used everything that the floor has.
+        self.assume_floor();
+
         let given = logs.values().map(|log| log.replica_id + 1).max().unwrap_or_default();
         self.skip_ids(given, now_ms);
         // A lost command may have deleted a user or denied a right. The operator has the key, and makes them anew.
@@ -211,6 +214,14 @@ mod tests {
         producers.sort_unstable();
         producers.dedup();
         assert_eq!(producers.len(), 3);
+    }
+
+    #[test]
+    fn a_catalog_of_which_nothing_is_left_is_rebuilt_at_the_floor() {
+        let mut catalog = Catalog::alone(own());
+        catalog.rebuild(FIRST_NODE, &BTreeMap::new(), 1_700_000_000_000);
+        assert!(catalog.has_floor());
+        assert!(catalog.schema_id_floor > 0, "schema ids may have been assigned");
     }
 
     /// The clock had gone back, so the first time was later than the second one.

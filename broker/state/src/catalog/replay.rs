@@ -24,7 +24,7 @@ impl Catalog {
         }
     }
 
-    /// For a rebuild that has found a tiered log: the command that activated the floor is lost.
+    /// For a rebuild: the command that activated the floor may be lost.
     pub(super) fn assume_floor(&mut self) {
         self.level_in_use = self.level_in_use.max(FLOOR_LEVEL);
     }
