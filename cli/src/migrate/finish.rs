@@ -6,7 +6,8 @@ use caudal_display::counted::counted;
 use caudal_display::duration::show_duration;
 use caudal_display::time::show_time;
 use caudal_transfer::migrate::{
-    Cutover, FAILOVER_SKIP, Failover, FinishedTopic, Problem, SettingDifference, SettingsComparison,
+    Cutover, FAILOVER_SKIP, Failover, FinishedTopic, LeftBehind, Problem, SettingDifference,
+    SettingsComparison,
 };
 use serde::Serialize;
 
@@ -36,6 +37,12 @@ pub(super) struct Args {
     /// How long the source must stay unchanged [default: from its recent traffic, at most half of --wait]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     quiet_period: Option<Duration>,
+    /// Finish although the source has schemas or validation settings that are not copied
+    #[arg(long, conflicts_with_all = ["schemas", "from_registry", "force"])]
+    no_schemas: bool,
+    /// Finish although the source has queues or share groups that are not copied
+    #[arg(long, conflicts_with_all = ["queues", "force"])]
+    no_queues: bool,
     /// Fail over without the source: records that were not copied are lost
     #[arg(long, conflicts_with_all = ["from", "source_config", "wait", "quiet_period"])]
     #[arg(conflicts_with_all = ["users", "queues", "schemas", "from_registry", "source_profile", "source_brokers"])]
@@ -92,12 +99,13 @@ async fn fail_over(context: &Context, args: &Args) -> Result<(Cutover, Vec<Probl
 
 /// Names the differences of broker settings first, so that the operator can still interrupt the cutover.
 async fn cut_over(context: &Context, args: Args) -> Result<(Cutover, SettingsComparison), Failure> {
+    let left_behind = LeftBehind { schemas: args.no_schemas, queues: args.no_queues };
     let migration = args.source.connect(context, None, None).await?;
     let settings = migration.compare_settings().await;
     for warning in settings.warnings() {
         tell(&format!("warning: {warning}"));
     }
-    Ok((migration.finish(args.wait, args.quiet_period).await?, settings))
+    Ok((migration.finish(args.wait, args.quiet_period, left_behind).await?, settings))
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {

@@ -69,3 +69,34 @@ fn the_dry_run_lists_what_can_and_cannot_be_copied_and_changes_nothing() {
     sites.migrate("--dry-run --topic orders --replicas 3").assert_fails(1, "cannot be created");
     assert!(bounds(&sites.target, "orders").is_empty() && committed(&sites.target, "billing").is_none());
 }
+
+#[test]
+fn schemas_and_queues_stay_behind_only_on_request() {
+    let sites = Sites::start();
+    sites.source.ok("topic create orders");
+    write(&sites.source, "orders", 0, "a=0");
+    sites.source.ok("topic alter orders --set schema.validation.value=id");
+    sites.source.ok("queue create jobs --topic orders --from start");
+    sites.migrate("--once").success().unwrap();
+
+    sites.finish("").assert_fails(1, "topic orders uses schemas");
+    sites.finish("--no-queues").assert_fails(1, "--no-schemas");
+    sites.finish("--no-schemas").assert_fails(1, "queue \"jobs\" is not copied");
+    assert_ne!(sites.target.input("x\n").run("produce orders").code, 0, "the copy is still in import mode");
+
+    sites.finish("--no-schemas --no-queues").success().unwrap();
+    write(&sites.target, "orders", 0, "b=1");
+}
+
+#[test]
+fn schemas_that_no_topic_validates_against_are_found_through_the_grpc_api() {
+    let sites = Sites::start();
+    sites.source.ok("topic create orders");
+    sites.source.input(r#"{"type": "long"}"#).ok("schema register orders-value - --type avro");
+    sites.migrate("--once").success().unwrap();
+
+    let source = format!("--source-brokers {}", sites.source.ready("grpc").unwrap());
+    sites.finish(&source).assert_fails(1, "the source has schemas");
+    sites.finish(&format!("{source} --schemas")).success().unwrap();
+    assert!(sites.target.ok("schema list").contains("orders-value"));
+}

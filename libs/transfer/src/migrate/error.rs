@@ -90,6 +90,16 @@ pub enum Error {
     )]
     RegistryOmitted,
     #[error(
+        "{evidence}, which are not copied, so records could be decoded with wrong ones: pass --schemas or --from-registry, or \
+         --no-schemas if the clients keep their registry"
+    )]
+    SchemasLeft { evidence: String },
+    #[error(
+        "share group or queue {queue:?} is not copied, so its unfinished records would never be delivered: pass --queues if \
+         the source is Caudal, or --no-queues once it has finished them"
+    )]
+    QueuesLeft { queue: String },
+    #[error(
         "the topics are writable, but the registry may still reject new schemas: {cause}; run `caudal migrate finish --force` for the same topics"
     )]
     RegistryRelease { cause: Box<Error> },

@@ -14,7 +14,7 @@ use super::queues::{self, QueueCopy};
 use super::schemas::{self, SchemaCopy};
 use super::snapshot::Snapshot;
 use super::users::{self, UserCopy};
-use super::{Error, Event, Migration, Problem, kinesis, saved};
+use super::{Error, Event, LeftBehind, Migration, Problem, kinesis, saved};
 use crate::import::{self, Target};
 
 /// The result of a cutover.
@@ -46,11 +46,12 @@ impl Migration {
     /// writable. It can be repeated after an interruption. Without a `quiet_period`, the recent traffic determines one.
     ///
     /// # Errors
-    /// The source is still in use, the two sides differ, or a cluster is unavailable.
+    /// The source is still in use, the two sides differ, schemas or queues would be left behind, or a cluster is unavailable.
     pub async fn finish(
         self: &Arc<Self>,
         wait: Duration,
         quiet_period: Option<Duration>,
+        left_behind: LeftBehind,
     ) -> Result<Cutover, Error> {
         let targets = target_topics(&self.target, &self.options.selection).await?;
         let mut plans = self.plan(&targets).await?;
@@ -61,6 +62,7 @@ impl Migration {
         plans.retain(|plan| plan.status == Status::Importing);
         let importing = self.importing(&targets);
         self.check_options(&importing, is_finished).await?;
+        self.check_left_behind(&plans, left_behind).await?;
         let period = self.quiet_period(&plans, wait, quiet_period).await?;
         let before = self.quiet_snapshot(&plans, wait, period).await?;
         let complete_ms = Some(self.now_ms());

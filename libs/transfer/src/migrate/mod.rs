@@ -18,6 +18,7 @@ mod follow;
 mod groups;
 mod inherited;
 mod kinesis;
+mod left_behind;
 mod limits;
 mod obstacles;
 mod once;
@@ -53,6 +54,7 @@ pub use error::{Activity, Error};
 pub use failover::Failover;
 use fetcher::Fetcher;
 pub use finish::{Cutover, FinishedTopic};
+pub use left_behind::LeftBehind;
 pub use limits::FAILOVER_SKIP;
 pub use progress::{Problem, ProblemKind, Progress, TopicProgress};
 

@@ -40,6 +40,8 @@ pub(super) struct TopicPlan {
     pub(super) settings: Settings,
     pub(super) origin: Origin,
     pub(super) status: Status,
+    /// Whether the source has settings for schemas that the copy lacks.
+    pub(super) omits_schemas: bool,
     /// What the settings of an existing copy lack.
     alteration: Option<TopicAlteration>,
 }
@@ -117,7 +119,9 @@ impl Migration {
                 .changes
                 .extend(crate::tiering::select(&mut plan.settings.values, self.options.tiered_storage));
             if !self.copies_schemas() {
-                plan.settings.changes.extend(schemas::omit_settings(&mut plan.settings.values));
+                let omitted = schemas::omit_settings(&mut plan.settings.values);
+                plan.omits_schemas = !omitted.is_empty();
+                plan.settings.changes.extend(omitted);
             }
             if let Some(copy) = copy {
                 plan.compare(copy, self.copies_schemas());
@@ -165,7 +169,17 @@ impl TopicPlan {
                 .push(format!("replication factor {} becomes {replicas}", topic.replication_factor));
         }
         let kafka::Topic { name, id, partitions, .. } = topic;
-        TopicPlan { name, id, partitions, replicas, settings, origin, status, alteration: None }
+        TopicPlan {
+            name,
+            id,
+            partitions,
+            replicas,
+            settings,
+            origin,
+            status,
+            omits_schemas: false,
+            alteration: None,
+        }
     }
 
     /// Takes the target's topic of the same name into account.

@@ -114,12 +114,16 @@ impl Migration {
         Ok(Some(export))
     }
 
+    /// Whether the source is known to have subjects. Only its gRPC API shows them.
+    pub(super) async fn source_has_schemas(&self) -> bool {
+        let Some(source) = &self.options.caudal else { return false };
+        source.client.schemas().subjects().await.is_ok_and(|it| !it.subjects.is_empty())
+    }
+
     /// Checks that the target accepts the source's schemas, and returns their number.
     pub(super) async fn check_schemas(&self) -> Result<usize, Error> {
         let Some(source) = self.source_schemas().await? else {
-            if let Some(source) = &self.options.caudal
-                && source.client.schemas().subjects().await.is_ok_and(|it| !it.subjects.is_empty())
-            {
+            if self.source_has_schemas().await {
                 self.warn_once("the source's schemas are not copied: pass --schemas".to_owned());
             }
             return Ok(0);
