@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::compat::brokers::{Brokers, Kind, PEERS, start_members, wait_for_turn};
 use crate::compat::releases::{self, Release};
 
-const ACTIVATED: &str = "now uses format level 4";
+const ACTIVATION: &str = "activating format level 4";
 
 /// The releases whose clusters are below the floor, the oldest first.
 fn below_floor() -> Vec<Release> {
@@ -47,7 +47,7 @@ fn a_new_cluster_starts_at_the_newest_level() {
         let cluster = Fixture::new().without_waiting().cluster(count);
         for broker in &cluster.brokers {
             assert_floor(broker);
-            assert!(!broker.log().contains(ACTIVATED));
+            assert!(!broker.log().contains(ACTIVATION));
         }
         let expected = json!({"previous_format_level": 4, "format_level": 4, "dry_run": false});
         assert_eq!(cluster.json("cluster upgrade"), expected);
@@ -62,7 +62,7 @@ fn an_old_single_broker_reaches_the_floor_and_says_so() {
         let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
         let broker = &brokers.all[0];
         assert_floor(broker);
-        assert!(broker.log().contains(ACTIVATED), "{}", broker.log());
+        wait::until("the activation is logged", || wait::contains(broker.log(), ACTIVATION));
         assert_eq!(broker.json("cluster balancer status")["mode"], "manual");
         broker.input(r#""int""#).ok("schema register s -");
     }
@@ -92,8 +92,8 @@ async fn an_old_cluster_that_is_killed_during_the_activation_reaches_the_floor()
     release.unpack(directory.path(), Kind::Three.name());
     let mut brokers = Brokers::start(directory.path(), Kind::Three, &[]);
 
-    // The command is proposed between these two lines, and the followers apply it after the second.
-    for line in [r#"won the election partition="__control:0""#, ACTIVATED] {
+    // The controller greets the other brokers between these two lines, and proposes the command right after the second.
+    for line in [r#"won the election partition="__control:0""#, ACTIVATION] {
         reset(&mut brokers, &release, directory.path());
         brokers.all.iter_mut().for_each(|broker| broker.respawn().unwrap());
         wait::until(line, || wait::contains(brokers.all.iter().map(Broker::log).collect::<String>(), line));
@@ -161,7 +161,7 @@ fn the_journal_is_used_only_after_older_releases_are_locked_out() {
     let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
     let broker = &brokers.all[0];
     let data = broker.data();
-    assert!(broker.log().contains("cannot raise the format"), "{}", broker.log());
+    wait::until("the failure is logged", || wait::contains(broker.log(), "cannot raise the format"));
 
     broker.ok("topic create wide -p 8");
     let records: String = (0..8).map(|partition| format!("{partition} value\n")).collect();

@@ -73,11 +73,9 @@ async fn older_brokers(directory: &Directory) -> Vec<Hello> {
 
 /// Returns whether the level is active. It is not if this broker has ceased to be the controller.
 async fn activate(control: &Handle) -> bool {
-    let is_active = matches!(control.control(Request::RaiseFloor).await, Ok(Reply::Done(Ok(()))));
-    if is_active {
-        tracing::warn!(
-            "the cluster now uses format level {FLOOR_LEVEL}, and cannot be rolled back to a release before 0.4.0"
-        );
-    }
-    is_active
+    // This comes first, because the broker can be ready, or killed, before the reply arrives.
+    tracing::warn!(
+        "activating format level {FLOOR_LEVEL}, after which the cluster cannot be rolled back to a release before 0.4.0"
+    );
+    matches!(control.control(Request::RaiseFloor).await, Ok(Reply::Done(Ok(()))))
 }
