@@ -107,15 +107,19 @@ fn a_broker_that_returns_to_a_compacted_partition_restores_what_the_others_have_
 #[test]
 fn a_replica_that_is_replaced_lends_what_the_others_have_lost() {
     let mut cluster = stage(10);
-    assert!(cluster.brokers[2].stop().unwrap().success());
-    erase(&cluster.brokers[2], 8, 9);
-    for broker in &cluster.brokers[..2] {
-        flip(&broker.data().join("topics"), &value(3));
+    // Only a replica that loses its last entries is replaced. A leader that stops gets one more, from its successor.
+    let leader = cluster.leader(TOPIC, 0);
+    let replaced = (leader + 1) % 3;
+    let others = [leader, (leader + 2) % 3];
+    assert!(cluster.brokers[replaced].stop().unwrap().success());
+    erase(&cluster.brokers[replaced], 8, 9);
+    for at in others {
+        flip(&cluster.brokers[at].data().join("topics"), &value(3));
     }
 
-    cluster.restart(&[2]);
+    cluster.restart(&[replaced]);
     wait::until("the damage is found", || {
-        let logs = cluster.brokers[0].log() + &cluster.brokers[1].log();
+        let logs = others.map(|at| cluster.brokers[at].log()).concat();
         wait::contains(logs, "a damaged segment")
     });
     cluster.ok("cluster scrub");
