@@ -16,9 +16,10 @@ use crate::state::{FLOOR_LEVEL, Reply, Request};
 /// The cluster is below the floor, and one of its brokers still runs an older release.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the cluster uses format level {level}, and node {node} is running an older release, but a rolling upgrade needs \
-     0.8.0 with level {FLOOR_LEVEL}: stop all brokers, install this release on each, and start them; the format of the \
-     data is unchanged, so you can also install the previous release here again"
+    "the cluster uses format level {level}, but node {node} is running an older release, and a rolling upgrade needs \
+     level {FLOOR_LEVEL}: stop all brokers, install this release on each, and start them. The format of the data is \
+     unchanged, so you can also install the previous release here again; with 0.8.0, `caudal cluster upgrade` then \
+     activates that level without downtime"
 )]
 pub struct MixedReleases {
     level: u32,

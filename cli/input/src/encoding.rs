@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::limits::CHUNK_BYTES;
 use crate::{Charset, Error, Problem};
@@ -24,6 +24,9 @@ const SIGNATURES: &[(&[u8], &str, &str)] = &[
     (b"\xff\xfe\0\0", "UTF-32", "pipe it through `iconv -f UTF-32 -t UTF-8`"),
     (b"\0\0\xfe\xff", "UTF-32", "pipe it through `iconv -f UTF-32 -t UTF-8`"),
 ];
+
+/// What a line feed becomes if UTF-16 is read in the wrong byte order. Unicode has no such character.
+const SWAPPED_LINE_FEED: &[u8] = "\u{a00}".as_bytes();
 
 /// Counts lines that end with LF, CRLF or CR.
 #[derive(Default)]
@@ -130,6 +133,11 @@ impl Text {
             self.decoded.truncate(written);
             self.position = 0;
             self.is_malformed = matches!(result, DecoderResult::Malformed(..));
+
+            let is_utf_16 = [UTF_16LE, UTF_16BE].contains(&self.decoder.encoding());
+            if is_utf_16 && self.decoded.windows(SWAPPED_LINE_FEED.len()).any(|it| it == SWAPPED_LINE_FEED) {
+                return Err(Problem::ByteOrder.at(self.line()));
+            }
 
             // UTF-16 without a byte order mark is often valid in other encodings, with a NUL after each letter.
             self.has_nul = self.decoded.contains(&0);

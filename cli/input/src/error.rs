@@ -44,6 +44,8 @@ pub enum Problem {
              utf-16be; otherwise remove the character"
     )]
     Nul,
+    #[error("the text is UTF-16 in the other byte order: exchange utf-16le and utf-16be in --encoding")]
+    ByteOrder,
     #[error("both {0:?} and {1:?} could be the delimiter: pass --delimiter")]
     Delimiter(char, char),
     #[error("a quote is not closed: close it, or pass --quotes none if quotes are ordinary characters")]

@@ -333,3 +333,12 @@ fn a_row_of_data_is_not_taken_for_a_note_or_a_header_and_does_not_shift() {
         assert!(error.contains(line), "{text}: {error}");
     }
 }
+
+#[test]
+fn utf_16_in_the_other_byte_order_is_rejected() {
+    let bytes: Vec<u8> = "a,b\r\n1,x\r\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
+    assert_eq!(csv(&bytes, "--encoding utf-16be").unwrap().values().len(), 1);
+
+    let error = csv(&bytes, "--encoding utf-16le").err().unwrap();
+    assert!(error.contains("the other byte order"), "{error}");
+}
