@@ -40,3 +40,20 @@ fn a_topic_is_restored_up_to_a_time_with_the_offsets_and_log_start_of_the_run_be
     assert_eq!(site.values("t"), "0:NULL=a;1:NULL=b;2:NULL=c;105:NULL=new;");
     assert_eq!([site.offsets("g")[0].2, site.offsets("later")[0].2], [1, 3]);
 }
+
+#[test]
+fn a_restored_topic_reuses_no_offset_and_its_last_records_are_found() {
+    let site = Site::start();
+    let backup = Directory::new();
+    site.ok("topic create t");
+    site.input("a\nb\nc\n").ok("produce t");
+    site.ok(format!("backup create {backup}"));
+    site.ok("topic delete t --yes");
+    site.ok(format!("backup restore {backup}"));
+    assert_eq!(site.ok("consume t -e -o -2"), "b\nc\n");
+
+    assert_eq!(site.input("new\n").ok("produce t --print %o"), "1000003");
+    for (count, expected) in [(1, "new\n"), (2, "c\nnew\n"), (9, "a\nb\nc\nnew\n")] {
+        assert_eq!(site.ok(format!("consume t -e -o -{count}")), expected);
+    }
+}

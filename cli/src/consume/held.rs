@@ -20,7 +20,7 @@ type EndOffsets = (EachPartition<ListedOffset>, Vec<i32>);
 /// The open transactions of one command. All its topics share one time limit.
 pub(super) struct Held<'a> {
     context: &'a Context,
-    isolation: Isolation,
+    pub(super) isolation: Isolation,
     began: Instant,
     wait: Duration,
     /// The partitions whose later records are omitted, as `topic:partition`.

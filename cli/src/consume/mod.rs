@@ -7,6 +7,7 @@ mod ends;
 mod exec;
 mod growth;
 mod held;
+mod last;
 mod member;
 mod output;
 mod partitions;

@@ -6,6 +6,7 @@ use caudal_client::administration::topics::{EachPartition, ListedOffset, OffsetS
 use caudal_client::{Admin, Error, ErrorKind, Start};
 
 use super::held::Held;
+use super::last;
 use crate::failure::Failure;
 use crate::values::{Begin, OffsetRange, Until};
 
@@ -67,9 +68,17 @@ pub(super) async fn courses(
     };
     held.omit(topic, &cut_short);
 
+    let mut last_records = BTreeMap::new();
+    if let Begin::BeforeEnd(count) = range.from {
+        let ranges = partitions.iter().copied().zip(all_marks.iter().map(|marks| marks.before_last(count)));
+        last_records =
+            last::starts(admin, topic, ranges.collect(), count.unsigned_abs(), held.isolation).await?;
+    }
+
     let mut courses = Vec::with_capacity(partitions.len());
     for (&partition, marks) in partitions.iter().zip(all_marks) {
-        let course = marks.course(partition, range, exit_at_end, now_ms);
+        let mut course = marks.course(partition, range, exit_at_end, now_ms);
+        course.start = last_records.get(&partition).map_or(course.start, |offset| Start::Offset(*offset));
         if let Some((offset, end)) = marks.beyond(course) {
             let first = offsets(topic, admin.list_offsets(topic, &[partition], OffsetSpec::Start).await?)?;
             let first = first.get(&partition).copied().flatten().unwrap_or(0);
@@ -105,7 +114,7 @@ impl Marks {
             Begin::End => self.end.map_or(Start::End, Start::Offset),
             Begin::At(offset) => Start::Offset(offset),
             Begin::AfterStart(count) => Start::Offset(first.saturating_add(count)),
-            Begin::BeforeEnd(count) => Start::Offset(end.saturating_sub(count).max(first)),
+            Begin::BeforeEnd(count) => Start::Offset(self.before_last(count).end),
             Begin::Time(time) => Start::TimestampMs(time.resolve(now_ms)),
         };
         let asked = match range.to {
@@ -117,6 +126,12 @@ impl Marks {
         };
         let stop = if exit_at_end { Some(asked.map_or(end, |asked| asked.min(end))) } else { asked };
         Course { partition, start, stop }
+    }
+
+    /// The offsets of the log except for the last `count`.
+    fn before_last(self, count: i64) -> std::ops::Range<i64> {
+        let first = self.start.unwrap_or(0);
+        first..self.end.unwrap_or(first).saturating_sub(count).max(first)
     }
 
     /// Whether reading stops at the end, although the range would include later records.

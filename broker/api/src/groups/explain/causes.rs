@@ -288,8 +288,8 @@ fn gaps(seen: &GroupHistory<'_>) -> Option<String> {
     let each: Vec<String> = each.collect();
     (!each.is_empty()).then(|| {
         format!(
-            "There is a gap in the offsets of {}: records may have been lost there. If `caudal cluster health` \
-             reports them as lost, Kafka consumers stop there until you run `caudal cluster accept-loss`. Otherwise they \
+            "There is a gap in the offsets of {}. A restore or a failover leaves one, and so does a loss. If \
+             `caudal cluster health` reports lost records, Kafka consumers stop there until you run `caudal cluster accept-loss`. Otherwise they \
              continue after the gap.",
             list(&each)
         )

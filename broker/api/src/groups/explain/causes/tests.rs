@@ -243,7 +243,7 @@ fn a_gap_after_the_committed_offset_is_named() {
         &[],
         "no_members",
         &[
-            "gap in the offsets of orders:0 from 50 to 1,000,039:",
+            "gap in the offsets of orders:0 from 50 to 1,000,039.",
             "until you run `caudal cluster accept-loss`",
         ],
     );
