@@ -111,6 +111,15 @@ def test_other_key_columns_stop_the_table(lake, other):
     assert (lake.rows("n"), len(lake.status()["gaps"])) == ([(1,), (3,)], 1)
 
 
+def test_other_fields_of_keys_without_a_schema_stop_the_table(lake):
+    lake.create()
+    produce(lake, (0, 1, {"id": 1}, {"n": 1}), (0, 2, {"number": 1}, {"n": 2}))
+    assert "the key at offset 1" in lake.load(*UPSERT, code=1)
+    assert lake.rows("n") == [(1,)]
+    lake.load(*UPSERT, "--accept-gap")
+    assert lake.rows("n") == [(1,), (2,)]
+
+
 @pytest.mark.parametrize("mode", ["upsert", "debezium"])
 def test_rows_of_release_0_3_0_keep_their_identities(lake, registry, monkeypatch, mode):
     """CAUDAL_LAKE_RELEASED names the release's binary. Without it, the table loses the property that the release does not write."""

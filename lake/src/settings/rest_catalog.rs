@@ -30,6 +30,9 @@ pub(crate) struct RestCatalog {
     /// Also trust the certificate authorities in this PEM file
     #[arg(long = "catalog-ca", value_name = "FILE", help_heading = HEADING)]
     ca_file: Option<PathBuf>,
+    /// Send credentials to a catalog on another machine without encryption
+    #[arg(long = "catalog-allow-http", help_heading = HEADING)]
+    allow_http: bool,
     /// Read a bearer token from this file for each request [default: the token in CAUDAL_LAKE_CATALOG_TOKEN]
     #[arg(long = "catalog-token-file", value_name = "FILE", help_heading = HEADING)]
     token_file: Option<PathBuf>,
@@ -66,6 +69,7 @@ impl RestCatalog {
             warehouse: self.warehouse.or(file.warehouse),
             namespace: self.namespace.or(file.namespace),
             ca_file: self.ca_file.or(file.ca_file),
+            allow_http: self.allow_http || file.allow_http,
             token_file: self.token_file.or(file.token_file),
             oauth_url: self.oauth_url.or(file.oauth_url),
             oauth_scope: self.oauth_scope.or(file.oauth_scope),
@@ -134,12 +138,13 @@ impl RestCatalog {
         let secret_headers = environment(HEADERS).unwrap_or_default();
         let headers = self.headers.iter().map(String::as_str).chain(secret_headers.lines());
         let headers = headers.filter(|line| !line.trim().is_empty()).map(Secret::from).collect();
-        let RestCatalog { warehouse, ca_file, vended_credentials, .. } = self;
+        let RestCatalog { warehouse, ca_file, allow_http, vended_credentials, .. } = self;
         Ok(Some(CatalogOptions {
             url,
             warehouse,
             namespace,
             ca_file,
+            allow_http,
             credentials,
             headers,
             vended_credentials,

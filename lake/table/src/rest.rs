@@ -43,6 +43,8 @@ pub struct CatalogOptions {
     pub namespace: String,
     /// A PEM file with the certificate authorities to trust in addition to those of the system.
     pub ca_file: Option<PathBuf>,
+    /// Whether credentials may be sent to another machine without encryption.
+    pub allow_http: bool,
     /// How to authenticate.
     pub credentials: Credentials,
     /// Additional headers for each request, in the form `NAME: VALUE`.

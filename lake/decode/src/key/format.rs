@@ -63,7 +63,7 @@ pub struct KeyFormat {
     /// The name of the record type. Keys of different types are different, even with equal fields.
     pub name: Option<String>,
     columns: Vec<KeyColumn>,
-    /// Whether a schema or a primary key prescribes the columns. Other keys may vary freely.
+    /// Whether a schema or a primary key prescribes the columns.
     pub is_fixed: bool,
 }
 

@@ -94,13 +94,11 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(options: &CatalogOptions) -> Result<Session, String> {
         let (ca_file, credentials) = (options.ca_file.as_deref(), options.credentials.clone());
-        let catalog = client(
-            &options.url,
-            ca_file,
-            credentials != Credentials::None || options.vended_credentials || !options.headers.is_empty(),
-        )?;
+        let sends_secrets =
+            credentials != Credentials::None || options.vended_credentials || !options.headers.is_empty();
+        let catalog = client(&options.url, ca_file, sends_secrets && !options.allow_http)?;
         let issuer = match &credentials {
-            Credentials::OAuth2 { url, .. } => client(url, ca_file, true)?,
+            Credentials::OAuth2 { url, .. } => client(url, ca_file, !options.allow_http)?,
             _ => catalog.clone(),
         };
         let signer = match &credentials {

@@ -97,7 +97,7 @@ impl From<reqwest::Error> for CatalogError {
 }
 
 /// A client for the server at `url`. It follows no redirects, so that secrets reach only that server.
-pub(super) fn client(url: &str, ca_file: Option<&Path>, sends_secrets: bool) -> Result<Client, String> {
+pub(super) fn client(url: &str, ca_file: Option<&Path>, needs_encryption: bool) -> Result<Client, String> {
     let is_plain =
         |url: &Url| !url.authority().contains('@') && url.query().is_none() && url.fragment().is_none();
     let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
@@ -119,8 +119,10 @@ pub(super) fn client(url: &str, ca_file: Option<&Path>, sends_secrets: bool) -> 
     } else {
         // This also works on a system without CA certificates.
         client = client.tls_certs_only([]);
-        if sends_secrets && !is_loopback {
-            tracing::warn!("credentials are sent to {url} without encryption; use https");
+        if needs_encryption && !is_loopback {
+            return Err(format!(
+                "credentials would be sent to {url} without encryption: use https, or pass --catalog-allow-http on a trusted network"
+            ));
         }
     }
     if is_loopback {
@@ -164,4 +166,17 @@ pub(super) async fn send<T: DeserializeOwned>(
         return Err(CatalogError::Missing { message });
     }
     Err(CatalogError::Rejected { status, message })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_not_sent_to_another_machine_without_encryption() {
+        let error = client("http://catalog.invalid", None, true).unwrap_err();
+        assert!(error.contains("--catalog-allow-http"), "{error}");
+        client("http://catalog.invalid", None, false).unwrap();
+        client("http://127.0.0.1:1", None, true).unwrap();
+    }
 }

@@ -248,7 +248,7 @@ impl Writer {
     }
 }
 
-/// Adds a format that matches no other. Returns the description of the change, unless such keys may vary freely.
+/// Adds a format that matches no other. Returns the description of the change, unless all keys are plain values.
 fn add_format(state: &mut KeyState, new: &KeyEncoding, partition: i32, offset: i64) -> Option<String> {
     let describe = |is_relevant: &dyn Fn(&KeyFormat) -> bool| {
         let (old, _) = state.formats.iter().rfind(|(old, _)| is_relevant(old))?;
@@ -258,13 +258,7 @@ fn add_format(state: &mut KeyState, new: &KeyEncoding, partition: i32, offset: i
         ))
     };
     let change = describe(&|old| old.is_fixed || new.format.is_fixed);
-    let warning = describe(&|old| old.has_fields() || new.format.has_fields()).filter(|_| change.is_none());
-    if state.add(new)
-        && let Some(warning) = warning
-    {
-        tracing::warn!(
-            "{warning}; if both stand for the same rows, write all rows to a new topic and load that"
-        );
-    }
-    change
+    let change_of_fields = describe(&|old| old.has_fields() || new.format.has_fields());
+    let is_added = state.add(new);
+    change.or(change_of_fields.filter(|_| is_added))
 }
