@@ -36,6 +36,14 @@ impl<'a> Resolution<'a> {
             let problem = format!("the scale is {scale} in the reader, but {original} in the writer");
             self.comparison.report("TYPE_MISMATCH", "", &problem);
         }
+        if let Some(Logical::Temporal(_, unit)) = read.logical
+            && let Some(Logical::Temporal(_, original)) = written.logical
+            && unit != original
+        {
+            let problem =
+                "the time has another unit in the reader than in the writer, so its values would change";
+            self.comparison.report("TYPE_MISMATCH", "", problem);
+        }
         match (&read.encoding, &written.encoding) {
             (_, Encoding::Union(branches)) => branches.iter().for_each(|id| self.require("", read_id, *id)),
             (Encoding::Union(branches), _) => match self.branch(read, branches, written) {

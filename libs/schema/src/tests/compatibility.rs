@@ -13,6 +13,7 @@ fn avro_follows_the_rules_of_schema_resolution() {
     let fixed = |rest| format!("{{'type':'fixed','name':{rest}}}");
     let list = |fields: &[_]| format!("['null',{{'type':'array','items':{}}}]", record("B", fields));
     let decimal = |rest| format!("['null',{{'type':'bytes','logicalType':'decimal','precision':{rest}}}]");
+    let time = |name| format!("{{'type':'long','logicalType':'{name}'}}");
     let numbers = list(&[("m", "'long'"), ("n", "'long'")]);
     for (old, new, expected) in [
         ("['int','float']", "'double'", ""),
@@ -22,6 +23,8 @@ fn avro_follows_the_rules_of_schema_resolution() {
         ("'long'", "['null','int']", "MISSING_UNION_BRANCH a;"),
         (&decimal("4,'scale':2"), &decimal("4,'scale':3"), "TYPE_MISMATCH a;"),
         (&decimal("4,'scale':2"), &decimal("9,'scale':2"), ""),
+        (&time("timestamp-millis"), &time("timestamp-micros"), "TYPE_MISMATCH a;"),
+        (&time("timestamp-millis"), &time("local-timestamp-millis"), ""),
         (&symbols("['X','Y']"), &symbols("['X']"), "MISSING_ENUM_SYMBOLS a;"),
         (&symbols("['X','Y']"), &symbols("['X'],'default':'X'"), ""),
         (&fixed("'x.F','size':1"), &fixed("'y.F','size':2"), "FIXED_SIZE_MISMATCH a;"),
