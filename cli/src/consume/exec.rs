@@ -47,7 +47,7 @@ impl Worker<'_> {
     ) -> Result<(), Failure> {
         let description =
             unless_signal(signals, async { Ok(self.admin.describe_queue(self.queue).await?) }).await?;
-        if description.queue.dead_letter_topic().is_none() {
+        if !description.queue.settings.contains_key(caudal_proto::queue::DEAD_LETTER_TOPIC) {
             context.note(&format!(
                 "warning: queue {} has no dead letter topic, so a record that is rejected or out of attempts is dropped; set one \
                  with `caudal queue alter --dead-letter-topic`",

@@ -9,6 +9,7 @@ mod growth;
 mod held;
 mod last;
 mod member;
+mod orphans;
 mod output;
 mod partitions;
 mod plan;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::decode::Decoded;
+use super::orphans;
 use super::reason::find_error;
 use crate::child::Child;
 use crate::failure::Failure;
@@ -73,8 +74,10 @@ impl Script {
         if let Some(key) = key.filter(|key| key.len() <= KEY_BYTES_MAX && !key.contains('\0')) {
             command.env("CAUDAL_RECORD_KEY", key);
         }
+        let started = orphans::start_watcher().and_then(|()| command.spawn());
         let mut process =
-            command.spawn().map_err(|error| Failure::refused(format!("cannot start /bin/sh: {error}")))?;
+            started.map_err(|error| Failure::refused(format!("cannot start /bin/sh: {error}")))?;
+        orphans::watch(Some(process.id()));
         let (mut stdin, stderr) =
             process.stdin.take().zip(process.stderr.take()).expect("invariant: both are pipes");
         // A command need not read its input.
@@ -87,6 +90,7 @@ impl Script {
     /// Cancel safe.
     pub(super) async fn ended(&mut self) -> Result<Ended, Failure> {
         let status = self.child.wait().await?;
+        orphans::watch(None);
         let _ = timeout(STDERR_PATIENCE, async { while self.tail.changed().await.is_ok() {} }).await;
         let tail = String::from_utf8_lossy(&self.tail.borrow()).into_owned();
         Ok(Ended { status, error: find_error(&tail) })
