@@ -12,8 +12,11 @@ use std::sync::Arc;
 use crate::limits::{KEY_MERGE_BYTES, KEYS_IN_MEMORY};
 use crate::source::Source;
 
-/// The hash of a key in the upper half, and its line in the lower. A collision only causes a needless warning.
+/// The hash of a key in the upper half, and its line in the lower. A collision only causes a needless warning, or needs a flag.
 type Entry = u128;
+
+/// The words by which [`Summary::repeated_key`](crate::Summary::repeated_key) finds the warning.
+pub(crate) const REPEATS: &str = "repeats the key of line";
 
 const ENTRY_BYTES: usize = size_of::<Entry>();
 
@@ -54,7 +57,7 @@ impl Keys {
         match self.found {
             Ok(found) => found.map(|(line, earlier)| {
                 format!(
-                    "line {line} repeats the key of line {earlier}; an upsert table or a compacted topic keeps only the last \
+                    "line {line} {REPEATS} {earlier}; an upsert table or a compacted topic keeps only the last \
                      record of each key, so choose a unique --key-column for those"
                 )
             }),

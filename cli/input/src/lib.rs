@@ -52,6 +52,14 @@ pub struct Summary {
     pub warnings: Vec<String>,
 }
 
+impl Summary {
+    /// Says which two lines have the same key, if any do.
+    pub fn repeated_key(&self) -> Option<&str> {
+        let mut facts = self.warnings.iter().filter_map(|warning| Some(warning.split_once(';')?.0));
+        facts.find(|fact| fact.starts_with("line ") && fact.contains(keys::REPEATS))
+    }
+}
+
 /// Returns records in the order of the input.
 pub trait Reader: Send {
     /// Appends the next records to `group`, without waiting for more input once it has any. Returns false at the end.

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use super::encode::Encoder;
 use super::input::of_record;
+use super::keys::KeyRules;
 use crate::bench::Progress;
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
@@ -38,6 +39,9 @@ pub(super) struct ExportArgs {
     /// Use this column or top-level field as the key
     #[arg(long, value_name = "NAME", requires = "input", conflicts_with_all = ["key", "format", "tombstone"])]
     pub(super) key_column: Option<String>,
+    /// Load a compacted topic although several records have the same key, so that only the last one is kept
+    #[arg(long, requires = "key_column")]
+    allow_repeated_keys: bool,
     /// Check the input, and show its columns and its first records as they would be stored, without producing them
     #[arg(long, alias = "preview", requires = "input", conflicts_with_all = ["print", "format", "tombstone"])]
     pub(super) dry_run: bool,
@@ -141,7 +145,7 @@ impl ExportArgs {
         &self,
         context: &Context,
         encoder: Option<Arc<Encoder>>,
-        rejection: Option<String>,
+        KeyRules { rejection, is_compacted }: KeyRules,
     ) -> Result<Option<Export>, Failure> {
         let open = match self.input {
             Some(Kind::Csv) => caudal_input::open_csv,
@@ -158,6 +162,13 @@ impl ExportArgs {
         }
         let (summary, mut reader) =
             check(context, move |checked| Ok(open(stdin.into(), &options, checked)?)).await?;
+        if let Some(repetition) = summary.repeated_key().filter(|_| is_compacted && !self.allow_repeated_keys)
+        {
+            return Err(Failure::refused(format!(
+                "{repetition}, and the compacted topic would keep only the last record of each key: choose a unique \
+                 --key-column, or pass --allow-repeated-keys for a log of changes"
+            )));
+        }
         if summary.skipped_rows > 0 || summary.has_possible_totals || !context.quiet {
             for warning in &summary.warnings {
                 tell(&format!("warning: {warning}"));

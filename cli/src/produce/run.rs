@@ -104,8 +104,8 @@ struct Opened {
 async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure> {
     let encoder = Encoder::load(context, args).await?.map(Arc::new);
     if args.export.dry_run {
-        let rejection = keys::rejection(context, args, encoder.is_some()).await;
-        if let Some(export) = args.export.open(context, encoder.clone(), rejection).await? {
+        let rules = keys::rules(context, args, encoder.is_some()).await.unwrap_or_default();
+        if let Some(export) = args.export.open(context, encoder.clone(), rules).await? {
             return export.preview(context).await.map(|()| None);
         }
     }
@@ -121,8 +121,8 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
     // Parsing JSON removes the byte order marks and line ends that the warnings are about.
     let parses_json = args.format.is_json || (encoder.is_some() && !args.format.steps.has_key);
     let said = Context { quiet: context.quiet || parses_json, ..context.clone() };
-    let rejection = keys::rejection(context, args, true).await;
-    let export = args.export.open(context, encoder.clone(), rejection).await?;
+    let rules = keys::rules(context, args, true).await.unwrap_or_default();
+    let export = args.export.open(context, encoder.clone(), rules).await?;
     let skipped_rows = export.as_ref().map_or(0, Export::skipped_rows);
     let (skipped, mut groups) = match export {
         Some(export) => (Some(export.skipped), input::read_export(export)?),
