@@ -109,8 +109,9 @@ for page in "$root"/usr/share/doc/caudal/{.,docs,docs/guides,docs/reference,exam
     done < <(grep -oP '\]\(\K[^):#]+(?=[)#])' "$page")
 done
 user=$(says User):$(says Group)
-# What systemd does before it starts a broker.
-chroot "$root" install -d -m "$(says StateDirectoryMode)" -o "${user%:*}" -g "${user#*:}" "/var/lib/$(says StateDirectory)"
+# shellcheck disable=SC2046 # a command line
+if timeout 60 chroot --userspec="$user" "$root" $(says ExecStart); then wrong "the unit starts on an empty data directory"; fi
+chroot --userspec="$user" "$root" caudal serve -c /etc/caudal/broker.toml --init
 # shellcheck disable=SC2046 # a command line
 try "$root" "$user" 127.0.0.1:7171 $(says ExecStart)
 echo "--- the same with a cluster key: the commands find it too, and then speak only TLS"

@@ -53,6 +53,7 @@ fn catalog() -> Catalog {
         name: format!("t{number}"),
         partitions: (number * 100..).take(100).map(nodes).collect(),
         pinned: false,
+        has_default_replicas: false,
         values: Default::default(),
     };
     let mut catalog = Catalog::default();

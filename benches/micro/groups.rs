@@ -35,6 +35,7 @@ fn catalog() -> Catalog {
         partitions: vec![vec![NodeId(1)]; PARTITIONS],
         values: TopicValues::default(),
         pinned: false,
+        has_default_replicas: false,
     };
     catalog.apply(Command::CreateTopics { topics: (0..10).map(topic).collect(), if_not_exists: false });
     catalog
@@ -149,8 +150,8 @@ fn many_small_groups(criterion: &mut Criterion) {
     group.bench_function("nothing is outdated", |bencher| {
         let mut groups = groups.clone();
         let context = GroupsContext { topics: &catalog, now_ms: 0 };
-        while !groups.outdated(&context, i64::MAX).is_empty() {}
-        bencher.iter(|| groups.outdated(black_box(&context), i64::MAX));
+        while !groups.outdated(&context, Some(i64::MAX)).is_empty() {}
+        bencher.iter(|| groups.outdated(black_box(&context), Some(i64::MAX)));
     });
     group.finish();
 }

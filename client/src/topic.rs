@@ -122,6 +122,8 @@ pub struct TopicDescription {
     pub id: TopicId,
     /// The number of replicas of each partition.
     pub replicas: i32,
+    /// Whether nobody has chosen that number, so that it rises to 3 when the cluster grows to three brokers.
+    pub has_default_replicas: bool,
     /// Whether it is one of the brokers' own topics.
     pub internal: bool,
     /// All configuration values that apply.

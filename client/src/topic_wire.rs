@@ -86,6 +86,7 @@ pub(crate) fn description(topic: wire::TopicDescription) -> (String, Result<Topi
         name: topic.name,
         id,
         replicas: topic.replicas,
+        has_default_replicas: topic.has_default_replicas,
         internal: topic.internal,
         configs: topic.configs.into_iter().map(config_entry).collect(),
         partitions: topic.partitions.into_iter().map(partition).collect(),

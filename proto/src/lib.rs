@@ -51,6 +51,7 @@ pub mod delay;
 pub mod duration;
 pub mod name;
 pub mod partitioner;
+pub mod queue;
 pub mod redrive;
 pub mod rpc;
 pub mod scram;

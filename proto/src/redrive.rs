@@ -1,4 +1,4 @@
-//! Produces the dead letters of a queue back to their source partitions. The SDK and the broker's console share this logic.
+//! Produces the dead letters of a queue to a topic that only this queue reads. The SDK and the broker's console share this logic.
 //!
 //! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires. Headers mark a
 //! redriven record. Applications copy headers to other records, so the mark counts only together with a digest of the record
@@ -22,6 +22,9 @@ pub use self::run::{Counts, Letters, Plan, discard, run};
 
 /// Names the only queue that delivers the record.
 pub const QUEUE_HEADER: &str = "__redrive.queue";
+
+/// Has `TOPIC:PARTITION:OFFSET` of the job that was redriven. Further redrives keep it.
+pub const SOURCE_HEADER: &str = "__redrive.source";
 
 /// Has the record's [`digest`]. Release 0.3.0 did not write it.
 pub const DIGEST_HEADER: &str = "__redrive.digest";

@@ -46,10 +46,10 @@ fn a_new_cluster_starts_at_the_newest_level() {
     for count in [1, 3] {
         let cluster = Fixture::new().without_waiting().cluster(count);
         for broker in &cluster.brokers {
-            assert_floor(broker);
-            assert!(!broker.log().contains(ACTIVATION));
+            assert_eq!(broker.json("cluster info")["format_level"], 5);
+            assert!(has_newest_format(broker) && !broker.log().contains(ACTIVATION));
         }
-        let expected = json!({"previous_format_level": 4, "format_level": 4, "dry_run": false});
+        let expected = json!({"previous_format_level": 5, "format_level": 5, "dry_run": false});
         assert_eq!(cluster.json("cluster upgrade"), expected);
     }
 }

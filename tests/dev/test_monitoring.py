@@ -142,7 +142,7 @@ def test_jobs_that_failed_before_the_first_scrape_raise_an_alert_that_outlasts_a
             run("topic create tasks failed unused -c retention.ms=-1")
             run("queue create jobs --topic tasks --dead-letter-topic failed")
             run("queue create healthy --topic tasks --dead-letter-topic unused")
-            run("queue create careless --topic tasks --max-attempts 1")
+            run("queue create careless --topic tasks --max-attempts 1 --drop-failed")
             run("produce tasks", stdin="job\n" * 5)
             run("consume --queue healthy -n 5")
             for queue in ["jobs", "careless"]:

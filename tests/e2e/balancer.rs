@@ -49,7 +49,7 @@ fn settings_and_pins_are_validated_and_stored() {
     let node = wait::until("the broker has its name", || {
         wait::that(broker.json("cluster nodes")["nodes"][0].take(), |node| node["name"] == "first")
     });
-    assert!(node["release"] == env!("CARGO_PKG_VERSION") && node["supported_format_level"] == 4, "{node}");
+    assert!(node["release"] == env!("CARGO_PKG_VERSION") && node["supported_format_level"] == 5, "{node}");
 }
 
 #[test]

@@ -156,14 +156,16 @@ fn the_key_is_found_in_five_places_in_their_order() {
 }
 
 #[test]
-fn data_is_closed_to_other_users_and_an_open_key_is_a_warning() {
+fn data_is_closed_to_other_users_and_an_open_key_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let key = KeyFile::create(folder.path()).unwrap();
     fs::set_permissions(&key.path, fs::Permissions::from_mode(0o644)).unwrap();
+    let error = caudal_tests::secured::rejected(&folder.path().join("data"), &[&key.setting()]);
+    assert!(error.contains("chmod 600"), "{error}");
+    fs::set_permissions(&key.path, fs::Permissions::from_mode(0o640)).unwrap();
     let mut broker = Fixture::new().setting(key.setting()).without_waiting().broker();
     let mut paths = vec![broker.data().to_owned()];
     broker.stop().unwrap();
-    assert!(broker.log().contains("chmod 600"));
     while let Some(path) = paths.pop() {
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{path:?}");
         paths.extend(path.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path()));

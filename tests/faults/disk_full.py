@@ -239,6 +239,31 @@ def wait_until_made(broker, topic):
     broker.must("produce", topic, stdin=b"x\n")
 
 
+def run_with_held_jobs(broker, disk, history):
+    """A queue holds the records of a due topic against any time limit. Only that topic stops before the disk is full."""
+    broker.start()
+    broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
+    for topic, count in (("many.due", 20_000), ("few.due", 10)):
+        broker.must("topic", "create", topic, "-c", "retention.ms=1s")
+        broker.must("queue", "create", topic, "--topic", topic)
+        broker.must("produce", topic, "-z", "none", stdin=(b"x" * 1000 + b"\n") * count)
+    wait_until("health warns", lambda: broker.run("cluster", "health")[2].count("queue-holds") == 2)
+    broker.must("produce", "many.due", stdin=b"a\n")
+
+    fill(disk, LEFT)
+    wait_until("health fails", lambda: b"queue-fills-disk" in broker.run("cluster", "health")[1])
+    code, _, error = broker.run("produce", "many.due", "--delivery-timeout", "2s", stdin=b"b\n")
+    if code == 0 or "a queue holds its records" not in error:
+        raise Broken(f"a write behind held jobs ended with {code}: {error}")
+    broker.must("produce", "few.due", stdin=b"c\n")
+    after(broker, history, "held jobs fill the disk")
+
+    broker.must("queue", "seek", "many.due", "--to", "end", "--execute")
+    broker.must("produce", "many.due", stdin=b"d\n")
+    wait_until("health passes", lambda: broker.run("cluster", "health")[0] == 0)
+    broker.stop()
+
+
 def after(broker, history, what):
     producers = clients.load(broker, history, PARTITIONS, per_second=300)
     clients.wait_for_acks(broker, producers, 100)
@@ -253,7 +278,7 @@ def main():
     why = image.unusable()
     if why:
         sys.exit(f"disk_full: {why}")
-    scenes = {"ext4": [run, run_compacted], "btrfs": [run_without_room_in_place], "xfs": [run_with_backups]}
+    scenes = {"ext4": [run, run_compacted, run_with_held_jobs], "btrfs": [run_without_room_in_place], "xfs": [run_with_backups]}
     kinds = sys.argv[3:] or ["ext4", "xfs"]
     if not set(kinds) <= set(scenes):
         sys.exit(__doc__)

@@ -45,3 +45,4 @@ pub mod tls;
 pub mod transactions;
 pub mod user_keys;
 pub mod validation;
+pub mod wrong_clock;

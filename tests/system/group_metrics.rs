@@ -35,7 +35,7 @@ async fn the_metrics_of_a_queue_count_its_records_until_it_is_deleted() {
     stage.api.create("t", 1, &[]).await;
     stage.api.send_values("t", 0, &["task"; 10]).await;
     let client = sdk::connect(&stage).await;
-    client.admin().new_queue("q").topic("t").create().await.unwrap();
+    client.admin().new_queue("q").topic("t").drop_failed().create().await.unwrap();
     let (receiver, mut held) = (client.queue_receiver("q").build().await.unwrap(), Vec::new());
     for offset in 0..10 {
         let message = wait::done("a message", receiver.next()).await.unwrap();

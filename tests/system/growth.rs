@@ -117,3 +117,46 @@ fn a_consumer_that_started_with_one_broker_looks_up_new_schemas_without_that_bro
     cluster.input("3\n").ok("produce t --encode");
     assert_eq!(lines.next().as_deref(), Some("3"), "{}", consumer.stderr());
 }
+
+#[test]
+fn a_replication_factor_that_nobody_chose_follows_the_cluster_and_is_not_exported() {
+    let mut cluster = Fixture::new().cluster(1);
+    cluster.create_topic("plain -p 2");
+    cluster.create_topic("single -r 1");
+    cluster.input("a\n").ok("produce plain");
+    let export = cluster.ok("topic export");
+    assert!(export.matches("replicas").count() == 1 && export.ends_with("replicas = 1\n"), "{export}");
+
+    cluster.join(2);
+    let factors = || {
+        let list = cluster.json("topic list");
+        [0, 1].map(|at| list["topics"][at]["replicas"].as_i64().unwrap())
+    };
+    wait::until("the topic has three replicas", || wait::equal(factors(), [3, 1]));
+    cluster.wait_until_healthy();
+    let notes = cluster.json("cluster health")["notes"].take();
+    assert!(notes.as_array().unwrap().len() == 1 && notes[0]["subject"] == "single", "{notes}");
+    assert_eq!(cluster.ok("consume plain -e"), "a\n");
+
+    // A factor that is lowered has been chosen.
+    cluster.ok("cluster move plain:0 --to 2 --yes");
+    wait::until("the export has the factor", || {
+        wait::equal(cluster.ok("topic export plain").contains("replicas"), true)
+    });
+}
+
+#[test]
+fn a_topic_has_the_same_size_through_every_broker() {
+    let cluster = Fixture::new().cluster(3);
+    cluster.create_topic("t -p 3 -r 1");
+    for partition in ["0", "1", "2"] {
+        cluster.input("a\n").ok(["produce", "t", "-p", partition]);
+    }
+    for broker in &cluster.brokers {
+        let topic = broker.json("topic describe t")["topics"][0].take();
+        assert!(
+            topic["partitions"].as_array().unwrap().iter().all(|it| it["bytes"].as_u64() > Some(0)),
+            "{topic}"
+        );
+    }
+}

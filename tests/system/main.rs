@@ -49,6 +49,7 @@ mod lost_transactions;
 mod memory;
 mod migrate;
 mod missing_segments;
+mod offset_expiry;
 mod outages;
 mod page_output;
 mod page_runner;

@@ -53,7 +53,7 @@ fn assert_replicated(cli: &Cli, topic: &str, count: usize, replicas: usize) {
 /// Three brokers with the topic `slow`, whose partition 1 needs minutes to move until the rate is raised.
 fn with_slow_topic() -> Cluster {
     let fixture = Fixture::new().with_free_disk_space().setting("cluster.move_bytes_per_second=1MiB");
-    let mut cluster = fixture.topic("slow -p 2").cluster(1);
+    let mut cluster = fixture.topic("slow -p 2 -r 1").cluster(1);
     let records = format!("{}\n", "x".repeat(256 * 1024)).repeat(400);
     cluster.input(records).ok("produce slow -p 1");
     grow(&mut cluster, 2);
@@ -68,8 +68,8 @@ fn start_slow_move(cluster: &Cluster) -> Process {
 
 #[test]
 fn a_grown_cluster_is_replicated_under_load_and_survives_its_first_broker() {
-    let fixture = Fixture::new().with_free_disk_space().topic(format!("{TOPIC} -p {PARTITIONS}"));
-    let mut cluster = fixture.topic("compacted -c cleanup.policy=compact").cluster(1);
+    let fixture = Fixture::new().with_free_disk_space().topic(format!("{TOPIC} -p {PARTITIONS} -r 1"));
+    let mut cluster = fixture.topic("compacted -r 1 -c cleanup.policy=compact").cluster(1);
     cluster.input("key:value\n").ok(("produce compacted -f", ["%k:%v\n"]));
     assert!(mentioned(&cluster).is_empty(), "a single broker cannot have more replicas");
     assert!(cluster.fails(REPLICATE, 1).contains("the cluster has 1; add brokers"));
@@ -156,7 +156,7 @@ fn an_interrupted_or_cancelled_run_does_not_report_success() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sdk_replicates_more_partitions_than_move_at_once_and_avoids_a_drained_broker() {
-    let mut cluster = Fixture::new().with_free_disk_space().topic("wide -p 80").cluster(1);
+    let mut cluster = Fixture::new().with_free_disk_space().topic("wide -p 80 -r 1").cluster(1);
     grow(&mut cluster, 3);
     cluster.ok("cluster drain 2");
     let admin = sdk::connect(&cluster).await.admin();
@@ -171,7 +171,7 @@ async fn the_sdk_replicates_more_partitions_than_move_at_once_and_avoids_a_drain
 
 #[test]
 fn the_permissions_on_the_cluster_are_required_and_cover_the_audit_topic() {
-    let mut cluster = Fixture::new().with_free_disk_space().secured().topic("t").cluster(1);
+    let mut cluster = Fixture::new().with_free_disk_space().secured().topic("t -r 1").cluster(1);
     cluster.input("password-of-ann").ok("user create ann --password-stdin");
     wait::until("the audit topic exists", || wait::contains(cluster.ok("cluster partitions"), "__audit"));
     grow(&mut cluster, 2);
@@ -180,10 +180,11 @@ fn the_permissions_on_the_cluster_are_required_and_cover_the_audit_topic() {
     // She sees no topic, and must not be told that all of them are replicated.
     ann.fails(REPLICATE, 1);
     cluster.ok("access allow ann describe --cluster");
-    assert_eq!(mentioned(&ann), ["__audit", "t"]);
+    wait::until("the audit topic has followed the cluster", || wait::equal(mentioned(&ann), ["t"]));
     ann.fails((REPLICATE, "--dry-run"), 1);
     cluster.ok("access allow ann alter --cluster");
     ann.ok(REPLICATE);
+    assert_replicated(&cluster, "t", 1, 3);
     assert_replicated(&cluster, "__audit", 1, 3);
     assert!(mentioned(&ann).is_empty());
 }

@@ -89,8 +89,15 @@ class Broker(Door):
         for name in ("kafka", "registry"):
             if not any(setting.startswith(f"{name}.listen=") for setting in self.settings):
                 command += ["--set", f"{name}.listen="]
+        # They may have a secret, which the broker rejects on its command line.
+        options = [setting.removeprefix("remote.options=") for setting in self.settings if setting.startswith("remote.options=")]
+        if options:
+            config = Path(f"{self.log}.toml")
+            config.write_text(f"[remote]\noptions = {json.dumps(options[-1].split(','))}\n")
+            command += ["--config", str(config)]
         for setting in self.settings:
-            command += ["--set", setting]
+            if not setting.startswith("remote.options="):
+                command += ["--set", setting]
         return command
 
     def spawn(self) -> None:

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
 use caudal_broker_base::rights::UserId;
+pub use caudal_broker_node::{Expired, Release};
 use caudal_broker_runtime::lifecycle::Lifecycle;
 use caudal_broker_runtime::meters::groups::QueueSurvey;
 use caudal_broker_runtime::net::tls::Tls;
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{GroupReply, GroupRequest, Quota};
+use caudal_broker_state::{GroupReply, GroupRequest, Quota, Topic, TopicValues};
 use caudal_proto::rpc::Method;
 use prost::Message;
 
@@ -43,14 +44,22 @@ pub const NOBODY: &str = "(nobody)";
 /// No user has this id, so it is taken for a deleted one.
 const NOBODY_ID: UserId = UserId(u64::MAX);
 
+/// The settings that a request would give a topic.
+pub struct TopicChange {
+    pub name: String,
+    /// `None` if the request creates it.
+    pub before: Option<Arc<Topic>>,
+    pub after: TopicValues,
+}
+
 /// The state of queues on a broker, with the two calls that this crate makes to them.
 pub trait QueueExtension: Any + Send + Sync {
     /// The errors of those topics whose new settings conflict with a queue.
-    fn topic_conflicts<'a>(
+    fn topic_conflicts(
         &self,
         context: &RequestContext,
-        changes: Vec<(&'a String, &'a BTreeMap<String, String>)>,
-    ) -> Boxed<'a, BTreeMap<String, Refusal>>;
+        changes: Vec<TopicChange>,
+    ) -> Boxed<'static, BTreeMap<String, Refusal>>;
 
     /// Samples the queues that this broker coordinates, and updates their health warnings.
     fn survey(&self, context: &RequestContext) -> Boxed<'static, QueueSurvey>;
@@ -124,6 +133,16 @@ impl Privileged {
 
     pub fn shard_id(&self) -> ShardId {
         self.0.shard
+    }
+
+    /// The expired records of the partitions that this broker leads. They stay until [`Privileged::release`] names them.
+    pub async fn expired_records(&self) -> Vec<Expired> {
+        let stats = self.0.shards.all_stats(Duration::from_millis(crate::limits::USAGE_WAIT_MS)).await;
+        stats.into_iter().flat_map(|shard| shard.expired).collect()
+    }
+
+    pub fn release(&self, release: Release) {
+        self.0.shards.release(release);
     }
 
     pub fn client_budgets(&self) -> ClientBudgets {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::balancer::Status;
-use caudal_broker_node::{Acks, Batch, ShardStats};
+use caudal_broker_node::{Acks, Batch, Release, ShardStats};
 use caudal_broker_runtime::mail::handle::{Handle, Pending, Submission, Submissions};
 use caudal_broker_runtime::mail::outcomes::Outcomes;
 use caudal_broker_runtime::views::partition_view::PartitionView;
@@ -84,6 +84,10 @@ impl Shards {
     /// `None` unless this broker is the controller, and has completed a pass.
     pub(crate) async fn balancer_status(&self) -> Option<Arc<Status>> {
         self.0.stats(ShardId(0)).await?.balancer
+    }
+
+    pub(crate) fn release(&self, release: Release) {
+        self.0.release(release);
     }
 
     pub(crate) fn count(&self) -> u32 {

@@ -105,8 +105,7 @@ impl Pass {
                 is_suspect |= !broker.is_up || broker.is_leaving();
             });
         }
-        if is_suspect || (id.topic.is_managed() && placement.wanted().len() != self.group_replicas(placement))
-        {
+        if is_suspect || placement.wanted().len() != self.wanted_replicas(id, placement) {
             self.suspects.insert((intact, id));
         }
         if placement.moving.is_some() {

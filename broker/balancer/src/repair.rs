@@ -129,10 +129,22 @@ impl Pass {
     }
 
     /// How many replicas a partition of `__groups` should have. It has fewer only if too few members remain.
-    pub(crate) fn group_replicas(&self, placement: &PartitionPlacement) -> usize {
+    fn group_replicas(&self, placement: &PartitionPlacement) -> usize {
         let possible = self.brokers.staying().max(1);
         // An even number would be no safer than one less.
         placement.wanted().len().max(3).min((possible - 1) | 1)
+    }
+
+    /// How many replicas a partition should have.
+    pub(crate) fn wanted_replicas(&self, id: PartitionId, placement: &PartitionPlacement) -> usize {
+        let present = placement.wanted().len();
+        if id.topic.is_managed() {
+            return self.group_replicas(placement);
+        }
+        // Most partitions have three replicas, and need no lookup.
+        let follows = present == 1
+            && self.catalog.topic_by_id(id.topic).is_some_and(|topic| topic.has_default_replicas);
+        if follows { self.group_replicas(placement) } else { present }
     }
 
     /// The target without the failed replicas, as far as other brokers can take them; `None` if it stays as it is.
@@ -143,7 +155,7 @@ impl Pass {
         failed: &[(NodeId, MoveReason)],
     ) -> Option<(Vec<NodeId>, MoveReason)> {
         let (placement, before) = (case.placement, nodes(case.placement.wanted()));
-        let count = if case.id.topic.is_managed() { self.group_replicas(placement) } else { before.len() };
+        let count = self.wanted_replicas(case.id, placement);
         let mut to = before.clone();
         if count < to.len() && !failed.is_empty() {
             to.sort_by_key(|node| (failed.iter().any(|(it, _)| it == node), !self.brokers.is_up(*node)));
@@ -171,7 +183,7 @@ impl Pass {
         Some((to, reason))
     }
 
-    /// Adds the replicas that a partition of an internal topic lacks: all or none.
+    /// Adds the replicas that a partition lacks since the cluster has grown: all or none.
     fn grow(
         &mut self,
         context: &Context<'_>,

@@ -63,8 +63,14 @@ impl World {
         world.apply(Command::UseLevel(LEVEL));
         let nodes = |at: i32| (at..at + 3).map(|node| NodeId(node % 3 + 1)).collect();
         let partitions = (0..partitions).map(nodes).collect();
-        let topic =
-            TopicSpec { id: TOPIC, name: "t".into(), partitions, pinned: false, values: Default::default() };
+        let topic = TopicSpec {
+            id: TOPIC,
+            name: "t".into(),
+            partitions,
+            pinned: false,
+            has_default_replicas: false,
+            values: Default::default(),
+        };
         world.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
         world
     }

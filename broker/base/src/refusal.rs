@@ -410,6 +410,15 @@ pub enum Refusal {
         /// Whose disks are full.
         nodes: Vec<NodeId>,
     },
+    /// The records that queues hold in a topic would fill the disk.
+    #[error(
+        "topic {topic:?} rejects writes, because a queue holds its records beyond their retention, and the disk is nearly \
+         full: `caudal cluster health` names the queue"
+    )]
+    HeldByQueue {
+        /// The topic.
+        topic: String,
+    },
     /// A topic exists, but a disk has no room for its logs.
     #[error(
         "topic {topic:?} exists, but there is not enough space on the disk{} for the logs of {partitions} of \

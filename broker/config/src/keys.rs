@@ -427,11 +427,11 @@ const KEYS: &[Key] = &[
     Key {
         name: "offset_retention",
         kind: Kind::Text,
-        default: Some("7d"),
-        example: "",
-        doc: "How long a consumer group without members or commits keeps its offsets. Use the same value \
-              on all brokers: that of the group's current coordinator applies.",
-        set: |config, text| retention_ms(text).map(|ms| config.budgets.offset_retention_ms = ms),
+        default: None,
+        example: "7d",
+        doc: "How long a consumer group without members or commits keeps its offsets. Unless it is set, they expire only \
+              to make space for other groups. Use the same value on all brokers: that of the group's current coordinator applies.",
+        set: |config, text| retention_ms(text).map(|ms| config.budgets.offset_retention_ms = Some(ms)),
     },
     Key {
         name: "max_group_bytes",

@@ -63,8 +63,8 @@ fn entry(file: &mut String, name: &str, key: &Key) {
         || key.name.starts_with(remote::SECTION)
         || key.name.starts_with("tls.")
         || ["security.require", "security.disabled"].contains(&key.name)
-        // These decide what may be lost, so a copy of the file must not pass for the operator's choice.
-        || ["offset_retention", "data.allow_empty"].contains(&key.name);
+        // It decides what may be lost, so a copy of the file must not pass for the operator's choice.
+        || key.name == "data.allow_empty";
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }
 

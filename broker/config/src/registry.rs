@@ -27,7 +27,7 @@ pub(super) const KEYS: &[Key] = &[
     Key {
         name: "registry.private_subjects",
         kind: Kind::Boolean,
-        default: Some("false"),
+        default: Some("true"),
         example: "",
         doc: "Whether every subject has the ACLs of the topic that the part before its last dash names, or else its whole name. \
           Otherwise every user can read the subjects that do not end in -key or -value. Set it alike on all brokers.",

@@ -189,6 +189,7 @@ mod tests {
             partitions: vec![nodes],
             values: Default::default(),
             pinned: false,
+            has_default_replicas: false,
         };
         let found = Command::Found { members: (1..=4).map(member).collect() };
         let mut catalog = Catalog::default();

@@ -28,7 +28,7 @@ use crate::consensus::Replica;
 use crate::limits::{FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
 
 mod admission;
-mod expiry;
+pub(crate) mod expiry;
 #[cfg(test)]
 mod instance_tests;
 mod participant;
@@ -68,6 +68,7 @@ pub(super) struct Coordinator {
     budgets: Budgets,
     admitted: admission::Admitted,
     rejected: Option<admission::Rejected>,
+    evictions: Option<expiry::Evictions>,
     sessions: Sessions,
     /// Set when this broker stood still for so long that another one may coordinate: the last entry that it had proposed by
     /// then. When a later entry commits, this broker still coordinates.
@@ -111,6 +112,7 @@ impl Coordinator {
             budgets: Budgets::default(),
             admitted: admission::Admitted::default(),
             rejected: None,
+            evictions: None,
             sessions: Sessions::default(),
             doubts: None,
             answers: Vec::new(),
@@ -438,6 +440,7 @@ impl Coordinator {
             for command in raise.into_iter().chain(outdated) {
                 self.gather_change(command, None, context.topics);
             }
+            self.make_space(context, tick);
         }
         self.rounds.is_due()
     }

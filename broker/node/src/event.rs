@@ -176,6 +176,8 @@ pub enum Input {
     Usage(Usage),
     /// The broker's monitor has a new verdict.
     Verdict(Box<crate::demotion::Verdict>),
+    /// Queues no longer need these expired records.
+    Release(Arc<crate::Release>),
     /// A broker is up again.
     PeerUp(NodeId),
     /// A broker is silent, or refuses connections.
@@ -479,8 +481,8 @@ pub enum Output {
     Tier(PartitionId, Box<TierOutput>),
     /// The disk has stalled, or works again: to be logged.
     DiskStalled(bool),
-    /// An unused group has lost this many committed offsets: to be logged.
-    OffsetsExpired { group: GroupName, offsets: usize, retention_ms: i64 },
+    /// An unused group has lost this many committed offsets: to be logged. Without a retention, it has made space for others.
+    OffsetsExpired { group: GroupName, offsets: usize, retention_ms: Option<i64> },
 }
 
 /// What the state machine wants done with a compacted log.

@@ -64,6 +64,7 @@ use caudal_proto::peer;
 use crate::limits::{EAGER_ANNOUNCEMENT_TICKS, HAND_OVER_TICKS};
 use control::Control;
 pub use control::{Applied, Probe};
+pub use coordinator::expiry::Evictions;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
     AWAITS_ADOPTION, Acks, Batch, BatchTransaction, CONTROL_LOST_END, Call, CleanOrder, CleanOutput,
@@ -72,6 +73,7 @@ pub use event::{
 };
 pub use identity::{Founder, Identity};
 use partition::Partition;
+pub use partition::holds::{Expired, Release};
 pub use partition::{RepairPeers, producer_to_peer, producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
 pub use reply::{Published, Receipt, Reply, Voter};
@@ -168,6 +170,7 @@ impl Node {
             Input::Tick => self.tick(now, disk),
             Input::Verdict(verdict) => self.apply_verdict(*verdict),
             Input::Usage(usage) => self.report_usage(usage),
+            Input::Release(release) => self.release(now, &release, disk),
             Input::Call(ticket, call) => self.call(now, ticket, call, disk),
             Input::Opened(partition, replica_start) => self.opened(now, partition, *replica_start),
             Input::Log(partition, event) => self.log_event(now, partition, event, disk),
@@ -263,6 +266,16 @@ impl Node {
             Call::Recover { topic, partition, validate_only, conflict } => {
                 self.recover(now, ticket, (&topic, partition, conflict), validate_only, disk);
             }
+        }
+    }
+
+    fn release(&mut self, now: Now, release: &Release, disk: &mut dyn DiskSpace) {
+        self.shard.overflowing.clone_from(&release.overflowing);
+        for (&id, &to) in &release.log_starts {
+            self.guarded(now, id, |node| {
+                node.with(id, |partition, shard| partition.release(now, to, disk, shard));
+                Ok(())
+            });
         }
     }
 

@@ -245,3 +245,9 @@ pub const PEER_SILENCE_MS_MAX: u64 = 8 * PEER_SILENCE_MS;
 
 /// A connection between brokers whose bytes are not acknowledged, or not read, for this long is closed.
 pub const PEER_UNACKED_MS: u32 = 5_000;
+
+/// For how long health names the groups that have lost their offsets to make space: a day.
+pub(crate) const EVICTIONS_REPORTED_TICKS: u64 = 24 * 3_600 * SECOND_TICKS;
+
+/// How many of them it names for each coordinator. The log has all.
+pub(crate) const EVICTIONS_NAMED_MAX: usize = 10;

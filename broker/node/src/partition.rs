@@ -3,7 +3,7 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `import.rs`, `trim.rs`, `expiry.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
+//! | `produce.rs`, `import.rs`, `trim.rs`, `expiry.rs`, `holds.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs`, `delays.rs` |
@@ -22,6 +22,7 @@ mod first_batches;
 mod full_disks;
 mod groups;
 mod high_watermark;
+pub(crate) mod holds;
 mod idle_timer;
 mod import;
 mod leadership;
@@ -98,6 +99,7 @@ pub(super) struct Partition {
     idle_timer: IdleTimer,
     first_batches: FirstBatches,
     rejected_batches: RejectedBatches,
+    held: Option<holds::Held>,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
     /// As the shard last said.
@@ -174,6 +176,7 @@ impl Partition {
             idle_timer: IdleTimer::default(),
             first_batches: FirstBatches::default(),
             rejected_batches: RejectedBatches::default(),
+            held: None,
             left: None,
             final_repair: FinalRepair::Unneeded,
             strangers: BTreeMap::new(),

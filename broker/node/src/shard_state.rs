@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::ids::{NodeId, TopicId};
 use caudal_broker_state::{Budgets, Catalog};
 use caudal_proto::peer;
 
@@ -45,6 +45,8 @@ pub(super) struct ShardState {
     /// The catalog at that moment, until `topics` is newer. Without consumer groups, there may be no `topics` yet.
     pub(super) caught_up_catalog: Option<Arc<Catalog>>,
     pub(super) deletions: Deletions,
+    /// See [`Release::overflowing`](crate::Release::overflowing).
+    pub(super) overflowing: BTreeSet<TopicId>,
     /// Brokers that are down.
     pub(super) down: BTreeSet<NodeId>,
     /// Brokers that should not lead.

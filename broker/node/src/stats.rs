@@ -1,4 +1,4 @@
-//! Counters of a shard's state machine, for the metrics. No decision depends on them.
+//! Counters of a shard's state machine, for the metrics and the broker's services.
 
 use std::sync::Arc;
 
@@ -43,6 +43,10 @@ pub struct ShardStats {
     pub usage: Vec<Usage>,
     /// Those that have recently rejected a request.
     pub rejecting: Vec<Usage>,
+    /// For each coordinator that has recently made space by expiring groups.
+    pub evictions: Vec<crate::Evictions>,
+    /// The records that wait for a [`Release`](crate::Release).
+    pub expired: Vec<crate::Expired>,
 }
 
 /// A partition that this broker leads.

@@ -394,6 +394,8 @@ pub enum Outcome {
     Extend = 4,
     /// The log no longer has the record.
     Gone = 5,
+    /// The record's delivery time has not come, so no receiver has seen it. From format level 5.
+    Postpone = 6,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
@@ -406,6 +408,12 @@ pub enum SettleError {
 impl Request {
     pub fn new(queue: &str, action: Action) -> Request {
         Request { queue: queue.to_owned(), revision: 0, nonce: 0, action: Some(action), selection: None }
+    }
+
+    /// Whether it has a settlement with [`Outcome::Postpone`], which earlier releases would take for a return.
+    pub fn postpones(&self) -> bool {
+        let Some(Action::Exchange(exchange)) = &self.action else { return false };
+        exchange.settlements.iter().any(|settlement| settlement.outcome() == Outcome::Postpone)
     }
 
     /// Its size in an entry.

@@ -45,6 +45,17 @@ impl Progress {
         (self.unfinished.saturating_add(length(skipped)) + count_records(sparse, unread)).max(0)
     }
 
+    /// The unfinished offsets before the log start, which the totals lack until a receiver comes: those that the queue has read,
+    /// and the others. The first number is a lower bound if the log still has some of what was read.
+    pub fn removed(&self, log_start: i64) -> (i64, i64) {
+        if log_start <= self.position.offset {
+            return (0, 0);
+        }
+        let open = self.unfinished.saturating_add(length(self.skipped_spans()));
+        let remaining = (self.next - log_start).max(0);
+        ((open - remaining).max(open.min(1)), (log_start - self.next).max(0))
+    }
+
     /// The progress in a partition that the queue has not begun to read.
     pub fn unread(partition: Partition) -> Progress {
         Progress::new(partition, std::iter::empty(), 0, std::iter::empty(), 0)

@@ -15,12 +15,17 @@ use self::keys::{
 };
 use crate::{Definition, Filter, Rules, TopicKey, limits};
 
+/// A queue that was created as a Pub/Sub subscription has all of these settings, and starts at the end. It has no other mark.
+const OF_SUBSCRIPTIONS: [&str; 5] = [START, LEASE_MS, LATE_ACKS, BACKOFF_MIN_MS, BACKOFF_MAX_MS];
+/// The end of the name of a Pub/Sub snapshot.
+pub const PUBSUB_SNAPSHOT_SUFFIX: &str = "#snapshot";
+
 pub mod keys {
     pub const START: &str = "share.auto.offset.reset";
     pub const LEASE_MS: &str = "share.record.lock.duration.ms";
     pub const ATTEMPTS: &str = "share.delivery.count.limit";
     pub const ISOLATION: &str = "share.isolation.level";
-    pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+    pub const DEAD_LETTER_TOPIC: &str = caudal_proto::queue::DEAD_LETTER_TOPIC;
     pub const BACKOFF_MIN_MS: &str = "backoff.min.ms";
     pub const BACKOFF_MAX_MS: &str = "backoff.max.ms";
     pub const ORDER: &str = "order";
@@ -84,6 +89,14 @@ impl Definition {
         let forwarding = self.forward_to().and(FORWARDING_DEFAULTS.iter().find(|known| known.0 == key));
         let default = forwarding.map(|known| known.1).or(default);
         self.settings.get(key).map(String::as_str).or(default).unwrap_or_default()
+    }
+
+    /// Whether the queue with this name comes from Caudal's own API, and so keeps each job until it is finished (ADR 100).
+    /// Share groups, and the subscriptions and snapshots of Pub/Sub, follow the conventions of their protocols.
+    pub fn keeps_jobs(&self, name: &str) -> bool {
+        let is_subscription = OF_SUBSCRIPTIONS.iter().all(|key| self.settings.contains_key(*key))
+            && self.value(START) == "latest";
+        !self.share_group && !is_subscription && !name.ends_with(PUBSUB_SNAPSHOT_SUFFIX)
     }
 
     /// The topic to which the queue forwards its records when they are due.

@@ -118,6 +118,7 @@ impl Settling<'_> {
             }
             Outcome::Reject => editor.give_up(offset, lease, true),
             Outcome::Return => editor.take_back(offset, lease),
+            Outcome::Postpone => editor.postpone(offset, lease, settlement.duration_ms.unwrap_or(0)),
             Outcome::Extend => {
                 let wanted =
                     editor.ledger.deadline(settlement.duration_ms.unwrap_or(editor.rules.lease_ms).into());

@@ -173,6 +173,18 @@ impl Editor<'_> {
         self.set(offset, State::Ready, -1);
     }
 
+    /// The same for a record that must wait. Behind a waiting record of its key, it waits anyway.
+    pub(crate) fn postpone(&mut self, offset: i64, lease: u64, delay_ms: u32) {
+        self.ledger.totals.delivered = self.ledger.totals.delivered.saturating_sub(1);
+        let key = self.window.open[&offset].key;
+        if self.first_undelivered(key).is_some_and(|earlier| earlier < offset) {
+            return self.take_back(offset, lease);
+        }
+
+        self.ledger.remember_lost(lease, self.partition, offset);
+        self.set(offset, State::Delayed { due_ms: self.ledger.deadline(delay_ms.into()) }, -1);
+    }
+
     /// Ends a delivery that has failed. Without `delay_ms`, the backoff applies.
     pub(crate) fn fail(&mut self, offset: i64, lease: u64, delay_ms: Option<u32>) {
         let (record, rules) = (self.window.open[&offset], self.rules);

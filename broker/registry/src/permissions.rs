@@ -1,5 +1,5 @@
-//! The subjects `T-key` and `T-value` have the ACLs of topic `T`. Any user reads other subjects, and any producer creates them,
-//! unless `registry.private_subjects` gives those the ACLs of a topic too.
+//! The subjects `T-key` and `T-value` have the ACLs of topic `T`. Other subjects have those of a topic too, unless
+//! `registry.private_subjects` is false: then any user reads them, and any producer creates them.
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
@@ -24,6 +24,9 @@ pub trait Caller {
 
     /// Whether a topic reads this subject's schemas for binary values without an id.
     fn is_read_by_position(&self, subject: &str) -> bool;
+
+    /// Whether a topic validates records against this subject.
+    fn is_validated_against(&self, subject: &str) -> bool;
 }
 
 /// The topic of `T-key` and `T-value`.

@@ -129,6 +129,10 @@ impl View<'_> {
         let subject = &request.subject;
         let last = self.state.versions(subject, true).next_back().map(|(number, _)| number);
         match last {
+            // A version that accepts anything would turn the validation off.
+            Some(_) if self.caller.is_validated_against(subject) => {
+                self.caller.require(self.to_change(Operation::AlterConfigs, subject))?;
+            }
             Some(_) => self.caller.require(self.to_change(Operation::Write, subject))?,
             None => self.require_create(subject)?,
         }

@@ -58,6 +58,10 @@ impl Caller for Registry {
     fn is_read_by_position(&self, subject: &str) -> bool {
         subject == self.bound
     }
+
+    fn is_validated_against(&self, _: &str) -> bool {
+        false
+    }
 }
 
 fn code(refusal: Refusal) -> u32 {

@@ -32,6 +32,26 @@ pub fn named_subject(topic: &Topic) -> Option<&str> {
         .filter(|subject| !subject.is_empty())
 }
 
+/// Whether the topic could validate a key or a value against this subject.
+pub fn validates_against(topic: &Topic, subject: &str) -> bool {
+    let validation = &topic.config.validation;
+    let suffix = subject.strip_prefix(&*topic.name).and_then(|rest| rest.strip_prefix('-'));
+    let by_strategy = |strategy, part| match strategy {
+        SubjectStrategy::Topic => suffix == Some(part),
+        SubjectStrategy::TopicRecord => suffix.is_some(),
+        // The name of a record has no dash.
+        SubjectStrategy::Record => !subject.contains('-'),
+    };
+
+    let of_values = match named_subject(topic) {
+        Some(named) => named == subject,
+        None if validation.is_json => suffix == Some("value"),
+        None => by_strategy(validation.value_strategy, "value"),
+    };
+    (validation.value != ValidationLevel::None && of_values)
+        || (validation.key != ValidationLevel::None && by_strategy(validation.key_strategy, "key"))
+}
+
 /// A subject without which the topic rejects records, and which has no version. A subject that has never had one does not count
 /// if producers can still register it.
 pub fn missing_subject(topic: &Topic, schemas: &State) -> Option<String> {

@@ -319,6 +319,9 @@ impl EventLoop {
             ShardCall::Damaged(partition) => {
                 self.parts.shard.handle(now, ShardInput::Repair(RepairStep::Found { partition }));
             }
+            ShardCall::Release(release) => {
+                self.parts.shard.handle(now, ShardInput::Machine(Input::Release(release)));
+            }
             // The caller may have given up.
             ShardCall::Stats(to) => drop(to.send(self.parts.shard.node().stats())),
         }

@@ -314,9 +314,9 @@ mod tests {
     fn commands_are_replayed_at_the_level_that_they_had() {
         let own = || Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()).entry();
         let pin = caudal_broker_state::BalancerCommand::Pin { topic: None, partition: None, pinned: true };
-        for command in [Command::Found { members: vec![own()] }, Command::Balancer(pin)] {
+        for (command, level) in [(Command::Found { members: vec![own()] }, 5), (Command::Balancer(pin), 4)] {
             let catalog = catalog_of(None, [entry(&command.encode())].iter(), own()).unwrap();
-            assert_eq!((catalog.level_in_use(), catalog.members().len()), (4, 1), "{command:?}");
+            assert_eq!((catalog.level_in_use(), catalog.members().len()), (level, 1), "{command:?}");
         }
     }
 

@@ -253,7 +253,15 @@ impl Shard {
     }
 }
 
-fn log_expiry(group: &GroupName, offsets: usize, retention_ms: i64) {
+fn log_expiry(group: &GroupName, offsets: usize, retention_ms: Option<i64>) {
+    let Some(retention_ms) = retention_ms else {
+        return tracing::warn!(
+            %group,
+            offsets,
+            "the offsets of a group have expired, because it was unused for over a week, and other groups need the space: \
+             raise max_group_bytes to keep more"
+        );
+    };
     tracing::info!(
         %group,
         offsets,

@@ -114,6 +114,7 @@ mod tests {
             internal: false,
             annotations: Arc::default(),
             was_imported: false,
+            has_default_replicas: false,
             remote: None,
         }
     }

@@ -2,12 +2,12 @@
 //! command identically. See `docs/internals/adr/0036-shared-budgets.md`.
 
 use crate::IdLimits;
-use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX, PRODUCERS_PER_BROKER_DEFAULT};
+use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUPS_BYTES_MAX, PRODUCERS_PER_BROKER_DEFAULT};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budgets {
-    /// `offset_retention`.
-    pub offset_retention_ms: i64,
+    /// `offset_retention`. Without it, offsets expire only to make space.
+    pub offset_retention_ms: Option<i64>,
     /// `max_group_bytes`.
     pub group_bytes: u64,
     /// `max_annotation_bytes`.
@@ -30,14 +30,14 @@ pub struct RegistrySettings {
 
 impl Default for RegistrySettings {
     fn default() -> RegistrySettings {
-        RegistrySettings { bytes: 64 << 20, cache_bytes: 64 << 20, has_private_subjects: false }
+        RegistrySettings { bytes: 64 << 20, cache_bytes: 64 << 20, has_private_subjects: true }
     }
 }
 
 impl Default for Budgets {
     fn default() -> Budgets {
         Budgets {
-            offset_retention_ms: GROUP_IDLE_MS,
+            offset_retention_ms: None,
             group_bytes: 2 * GROUPS_BYTES_MAX,
             annotation_bytes: 2 * ANNOTATIONS_BYTES_MAX,
             transactional_ids: IdLimits::default(),

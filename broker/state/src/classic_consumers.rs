@@ -170,8 +170,14 @@ mod tests {
         let mut catalog = Catalog::default();
         let id = caudal_broker_base::ids::TopicId(uuid::Uuid::from_u128(7));
         let partitions = vec![vec![caudal_broker_base::ids::NodeId(1)]; 2];
-        let spec =
-            TopicSpec { id, name: "t".into(), partitions, values: TopicValues::default(), pinned: false };
+        let spec = TopicSpec {
+            id,
+            name: "t".into(),
+            partitions,
+            values: TopicValues::default(),
+            pinned: false,
+            has_default_replicas: false,
+        };
         let (uuid, address) = (uuid::Uuid::from_u128(1), String::new());
         let peer_address = address.clone();
         let member = NewMember { uuid, address, peer_address, rack: None, level: LEVEL, name: None };

@@ -91,6 +91,8 @@ pub struct TopicSpec {
     pub partitions: NewPartitions,
     /// Whether balancing leaves them there.
     pub pinned: bool,
+    /// See [`Topic::has_default_replicas`](crate::Topic::has_default_replicas). From format level 5.
+    pub has_default_replicas: bool,
     pub values: Values,
 }
 

@@ -7,7 +7,13 @@ pub(super) const FIRST_LEVEL: u32 = 1;
 pub const FLOOR_LEVEL: u32 = 4;
 
 /// The newest level that this release supports, for commands, rounds and snapshots. A higher one stops the partition.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
+
+/// The level from which a queue can postpone a record without counting an attempt.
+pub const POSTPONING_LEVEL: u32 = 5;
+
+/// The level from which a new topic records that nobody has chosen its replication factor.
+pub(crate) const DEFAULT_REPLICAS_LEVEL: u32 = 5;
 
 #[cfg(test)]
 pub(super) mod fields;

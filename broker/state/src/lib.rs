@@ -69,7 +69,7 @@ pub use groups::{
     GroupsError, Joining, MemberDescription, MemberUpdate, MemberView, Membership, NewOffset, Resolution,
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
-pub use level::{FLOOR_LEVEL, LEVEL};
+pub use level::{FLOOR_LEVEL, LEVEL, POSTPONING_LEVEL};
 pub use member::{Member, NewMember};
 pub use producer_ids::random_producer_id;
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

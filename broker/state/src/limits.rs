@@ -160,7 +160,10 @@ pub const GROUP_REBALANCE_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
 /// The longest heartbeat interval that a coordinator asks of a member.
 pub const GROUP_HEARTBEAT_MS_MAX: u32 = 3_000;
 
-/// The default of `offset_retention`: a week, as in Kafka.
+/// The share of a budget, in percent, above which unused groups make space for new ones. Health warns earlier.
+pub const GROUP_EVICTION_PERCENT: u64 = 90;
+
+/// How long a group must have been unused for that: a week, after which Kafka expires it in any case.
 pub const GROUP_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 
 /// How often a coordinator looks for groups whose offsets have expired.

@@ -29,6 +29,8 @@ pub struct Topic {
     pub annotations: Arc<Annotations>,
     /// Whether it has left import mode at format level 4 or later.
     pub was_imported: bool,
+    /// Whether nobody has chosen its replication factor, which therefore rises to three when the cluster grows.
+    pub has_default_replicas: bool,
     /// Set once it has been tiered. Each partition adds its own revision.
     pub remote: Option<Epoch>,
 }

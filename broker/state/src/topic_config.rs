@@ -30,6 +30,8 @@ use validation::Validation;
 pub struct TopicConfig {
     /// Age in ms, by append time, after which records may be deleted; `None` keeps them for ever.
     pub retention_ms: Option<i64>,
+    /// Whether that is the built-in value, which neither the topic nor the brokers' `[topic]` section has chosen.
+    pub has_built_in_retention: bool,
     /// Size of a partition above which its oldest segments may be deleted; `None` for no limit.
     pub retention_bytes: Option<u64>,
     /// Size at which a segment is sealed.
@@ -66,6 +68,7 @@ impl Default for TopicConfig {
     fn default() -> TopicConfig {
         TopicConfig {
             retention_ms: Some(7 * 24 * 60 * 60 * 1000),
+            has_built_in_retention: true,
             retention_bytes: None,
             segment_bytes: 128 * 1024 * 1024,
             segment_ms: 7 * 24 * 60 * 60 * 1000,
@@ -205,6 +208,8 @@ impl TopicConfig {
                 set(&mut config, number);
             }
         }
+        let retention = values.get("retention.ms");
+        config.has_built_in_retention = retention.is_none_or(|it| it.source == ConfigSource::Default);
         tiering::check(&config)?;
         let CompactionConfig { min_lag_ms, max_lag_ms, .. } = config.compaction;
         if config.compacts && min_lag_ms > max_lag_ms {
@@ -213,6 +218,12 @@ impl TopicConfig {
         }
         config.validation.check()?;
         Ok(config)
+    }
+
+    /// Whether the time limit of the topic with this name spares the records that queues still need (ADR 100). A queue's own
+    /// topics may have a limit that was only copied from its input.
+    pub fn yields_to_queues(&self, topic: &str) -> bool {
+        self.has_built_in_retention || caudal_proto::queue::has_suffix_of_jobs(topic)
     }
 
     /// The `max.message.bytes` above which a batch is large for a segment: about an eighth of it.

@@ -89,6 +89,7 @@ fn commands() -> Vec<Command> {
         partitions,
         values: Default::default(),
         pinned: false,
+        has_default_replicas: false,
     };
     vec![
         Command::Found { members: vec![member(1), member(2)] },

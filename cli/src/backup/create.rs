@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use caudal_client::administration::topics::PartitionScope;
+use caudal_client::{Admin, ErrorKind};
 use caudal_transfer::backup::{self, CreateOptions, Created};
 use serde::Serialize;
 
@@ -63,10 +65,39 @@ struct Document<'a> {
     warnings: &'a [String],
 }
 
+/// ACLs hide topics and groups without a trace. Only a user who may describe the cluster sees the names of all.
+async fn check_sees_all(admin: &Admin, args: &Args, visible: &[String]) -> Result<(), Failure> {
+    match admin.problems().await {
+        Err(error) if error.kind() == ErrorKind::Denied && args.selection.topics.is_empty() => {
+            return Err(Failure::usage(
+                "you may not describe the cluster, so the backup could lack topics and groups that you cannot see: name its \
+                 topics with --topic, or use an administrator",
+            ));
+        }
+        Err(error) if error.kind() == ErrorKind::Denied => return Ok(()),
+        checked => drop(checked?),
+    }
+
+    let visible: BTreeSet<&String> = visible.iter().collect();
+    let mut states = admin.partition_states(PartitionScope::UserTopics).await?;
+    states.retain(|state| args.selection.contains(&state.topic) && !visible.contains(&state.topic));
+    // The topic may have been created since the first list.
+    let Some(topic) = states.first().map(|state| &state.topic) else { return Ok(()) };
+    if admin.list_topics(false).await?.iter().any(|it| it.name == *topic) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "you may not describe topic {topic:?}, so the backup would lack it: leave it out with --topic or --exclude, or use an \
+         administrator"
+    )))
+}
+
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let location = super::locate(context, &args.directory)?;
     let client = context.connect().await?;
-    let names = client.admin().list_topics(false).await?.into_iter().map(|topic| topic.name).collect();
+    let names: Vec<String> =
+        client.admin().list_topics(false).await?.into_iter().map(|topic| topic.name).collect();
+    check_sees_all(&client.admin(), &args, &names).await?;
     let unmatched =
         |pattern| Failure::refused(format!("no topic matches {pattern:?}: see `caudal topic list`"));
     args.selection.apply(names).map_err(unmatched)?;

@@ -89,7 +89,15 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let queue = format!("caudal-bench-{run:08x}");
     let benchmark = async {
         let order = if args.keys.is_some() { "key" } else { "none" };
-        client.admin().new_queue(&queue).topic(&topic.name).setting("order", order).create().await?;
+        client
+            .admin()
+            .new_queue(&queue)
+            .topic(&topic.name)
+            .setting("order", order)
+            .drop_failed()
+            .allow_compacted()
+            .create()
+            .await?;
         if args.topic.is_none() {
             fill(&client, &args, &topic.name, &pool).await?;
         }

@@ -114,7 +114,8 @@ fn rows(problems: &[Problem]) -> Vec<[String; 3]> {
 fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<Problem> {
     let text = format!(
         "level {active} is active, and every broker supports {supported}: once you no longer need to \
-         downgrade, run `caudal cluster upgrade`"
+         downgrade, run `caudal cluster upgrade`. Until then, a queue without delays delivers a job before its delivery \
+         time, and new topics keep their replication factor when the cluster grows"
     );
     (active < supported).then(|| health::warning("format-level", "cluster".to_owned(), text))
 }

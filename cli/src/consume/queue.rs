@@ -16,6 +16,9 @@ use crate::signals::{EndSignals, unless_signal};
 /// How often `--exit-at-end` checks the progress of the queue.
 const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How long `--exit-at-end` waits for a queue to replace a deleted topic.
+const FOLLOW_PATIENCE: Duration = Duration::from_secs(3);
+
 /// The most records in one write, and so the most that a blocked stdout keeps from other workers.
 const WRITE_RECORDS: usize = 1000;
 
@@ -85,14 +88,19 @@ pub(super) fn stop_at(message: QueueMessage, reason: &str) -> Failure {
 /// Returns when all workers together have finished the records that existed at the first check.
 pub(super) async fn reach_ends(admin: Admin, queue: &str) -> Result<(), Failure> {
     let mut ends = BTreeMap::new();
+    let mut patience = FOLLOW_PATIENCE;
     loop {
-        let partitions = match admin.describe_queue(queue).await {
+        let description = match admin.describe_queue(queue).await {
             // The receiver waits for a broker that restarts, so this must too.
             Err(error) if matches!(error.kind(), Unreachable | TimedOut | Busy | UnknownOutcome) => None,
-            described => Some(described?.partitions),
+            described => Some(described?),
         };
-        let mut is_finished = partitions.is_some();
-        for partition in partitions.into_iter().flatten() {
+
+        // A queue takes a moment to follow a recreated topic, whose records its lag lacks until then.
+        let has_deleted_topic = description.iter().flat_map(|it| &it.queue.topics).any(|topic| topic.deleted);
+        patience = patience.saturating_sub(END_CHECK_INTERVAL);
+        let mut is_finished = description.is_some() && (!has_deleted_topic || patience.is_zero());
+        for partition in description.into_iter().flat_map(|it| it.partitions) {
             let end = ends.entry((partition.topic_id, partition.partition)).or_insert(None);
             *end = end.or(partition.end_offset);
             is_finished &= partition.lag == Some(0) || end.is_some_and(|end| partition.start_offset >= end);

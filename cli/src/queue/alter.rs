@@ -44,6 +44,9 @@ pub(crate) struct Args {
     /// Write dead letters, and push or forward records, with the permissions of this user
     #[arg(long, value_name = "USER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     owner: Option<String>,
+    /// Acknowledge the jobs that were deleted before they were finished, so that they no longer fail `caudal cluster health`
+    #[arg(long)]
+    accept_removed: bool,
     /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
@@ -68,8 +71,11 @@ struct Change {
 
 pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure> {
     args.set.extend(pair("filter", args.filter));
+    let annotations = args.settings.annotations();
     let settings = args.settings.with(args.set)?;
     if settings.is_empty()
+        && annotations.is_empty()
+        && !args.accept_removed
         && args.owner.is_none()
         && [&args.unset, &args.add_topic, &args.remove_topic].iter().all(|names| names.is_empty())
     {
@@ -77,18 +83,24 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     }
     let admin = context.connect().await?.admin();
     let before = admin.describe_queue(&args.name).await?;
-    let waiting = before.delays.and_then(|delays| delays.waiting);
+    let waiting = before.delays.as_ref().and_then(|delays| delays.waiting);
     if before.queue.has_delays() && settings.contains_key("filter") && waiting != Some(0) {
         tell(
             "warning: the new filter also applies to the waiting jobs, so those that do not match it will not run",
         );
     }
-    let old_owner = before.owner;
-    let before = Definition::new(&before.queue);
     let mut change = admin
         .alter_queue(&args.name)
         .owner(args.owner.clone().unwrap_or_default())
         .validate_only(args.dry_run);
+    if args.accept_removed {
+        change = change.accept_removed(&before);
+    }
+    let removed = before.totals.removed;
+    let old_owner = before.owner;
+    let old_annotations = before.queue.annotations.clone();
+    let before = Definition::new(&before.queue);
+    change = annotations.iter().fold(change, |change, name| change.annotation(*name, "true"));
     change = settings.into_iter().fold(change, |change, (key, value)| change.set(key, value));
     change = args.unset.iter().fold(change, |change, key| change.reset(key));
     change = args.add_topic.iter().fold(change, |change, topic| change.add_topic(topic));
@@ -116,12 +128,24 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         warn_about_owner(&admin, &args.name, &old, &new, args.dry_run).await;
         changes.push(Change { key: "owner".to_owned(), before: old.name, after: new });
     }
-    changes.retain(|change| change.before != change.after);
-    if context.json {
-        return context.print_json(&Document { dry_run: args.dry_run, name: args.name, changes });
+    for name in annotations {
+        let before = old_annotations.get(name).cloned().unwrap_or_default();
+        changes.push(Change { key: name.to_owned(), before, after: "true".to_owned() });
     }
-    let mut table = Table::new(&["setting", "before", if args.dry_run { "planned" } else { "after" }]);
-    for Change { key, before, after } in changes {
+    if args.accept_removed {
+        let key = "accepted removals".to_owned();
+        changes.push(Change { key, before: String::new(), after: removed.to_string() });
+    }
+    changes.retain(|change| change.before != change.after);
+    print(context, Document { dry_run: args.dry_run, name: args.name, changes })
+}
+
+fn print(context: &Context, document: Document) -> Result<(), Failure> {
+    if context.json {
+        return context.print_json(&document);
+    }
+    let mut table = Table::new(&["setting", "before", if document.dry_run { "planned" } else { "after" }]);
+    for Change { key, before, after } in document.changes {
         table.row([key, before, after].map(or_dash));
     }
     context.print_table(&table)

@@ -20,7 +20,7 @@ const EXAMPLES: &str = r#"Examples:
   caudal queue create europe --topic orders --filter 'headers.region = "eu"' --from end
   caudal queue create timer --topic later --forward-to tasks
 
---delays and --forward-to also create the topics that are missing, including the dead letter topic QUEUE.dead."#;
+Failed jobs move to the topic QUEUE.dead, which is created. --delays and --forward-to also create the other topics that are missing."#;
 
 /// Create a queue that delivers the records of existing topics
 #[derive(Debug, clap::Args)]
@@ -33,7 +33,7 @@ pub(crate) struct Args {
     #[arg(long = "topic", required = true, value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
     /// Hold back each record until its delivery time, if it has one; by default, make 15 attempts in about six hours
-    #[arg(long, conflicts_with_all = ["forward_to", "delay"])]
+    #[arg(long, conflicts_with_all = ["forward_to", "delay", "drop_failed", "ignore_times"])]
     delays: bool,
     /// First record to deliver: start, end or @TIME [default: start]
     #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true)]
@@ -71,6 +71,7 @@ struct Document {
 
 pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure> {
     args.configs.extend(pair("order", args.order).into_iter().chain(pair("filter", args.filter)));
+    let annotations = args.settings.annotations();
     let settings = args.settings.with(args.configs)?;
     if settings.contains_key(FORWARD_DELAY_MS) && !settings.contains_key(FORWARD_TO) {
         return Err(Failure::usage(
@@ -81,6 +82,7 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     let mut queue = admin.new_queue(&args.name).delays(args.delays).validate_only(args.dry_run);
     queue = args.topics.into_iter().fold(queue, |queue, topic| queue.topic(topic));
     queue = settings.into_iter().fold(queue, |queue, (key, value)| queue.setting(key, value));
+    queue = annotations.into_iter().fold(queue, |queue, name| queue.annotation(name, "true"));
     if let Some(position) = args.from {
         queue = queue.start(position);
     }
@@ -89,7 +91,7 @@ pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
             let existing = admin.describe_queue(&args.name).await?.queue;
             if args.delays && !existing.has_delays() {
                 return Err(Failure::refused(format!(
-                    "queue {:?} exists without delays, and delivers every job immediately: choose another name, or delete it",
+                    "queue {:?} exists without delays: choose another name, or delete it",
                     args.name
                 )));
             }

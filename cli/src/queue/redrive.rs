@@ -13,11 +13,11 @@ const EXAMPLES: &str = "Examples:
   caudal queue redrive jobs
   caudal queue redrive jobs --letter 0@17";
 
-/// Retry a queue's dead letters by producing them to their source topics again
+/// Retry a queue's dead letters by copying them to the topic QUEUE.redriven, which only this queue reads
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The queue; other queues skip the new records, but consumers of the topics see them
+    /// The queue; its Kafka share consumers must also subscribe to QUEUE.redriven
     #[arg(value_name = "QUEUE")]
     name: String,
     /// Retry only this dead letter, as `caudal queue dead-letters` names it; later runs omit it
@@ -73,7 +73,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if skipped > 0 {
         let message = format!(
             "skipped {} with invalid headers, or without a matching record in the queue's topics: see \
-             `caudal consume {topic} -e --json`, and pass --unverified if the originals have been deleted",
+             `caudal queue dead-letters`, and pass --unverified if the originals have been deleted",
             counted(skipped, "dead letter")
         );
         return Err(Failure::new(Code::Partly, message));

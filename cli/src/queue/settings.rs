@@ -4,17 +4,26 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_proto::delay::{FORWARD_DELAY_MS, FORWARD_TO};
+use caudal_proto::queue::{ALLOW_COMPACTED, DEAD_LETTER_TOPIC, IGNORE_TIMES};
 
 use crate::failure::Failure;
 use crate::values::{Pair, parse_duration};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Settings {
-    /// Move records that are rejected or out of attempts to this existing topic
-    #[arg(long, value_name = "TOPIC")]
+    /// Move records that are rejected or out of attempts to this existing topic [default for a new queue: QUEUE.dead, which is created]
+    #[arg(long, value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     dead_letter_topic: Option<String>,
-    /// Delivery attempts, up to 100, or 0 for no limit; without a dead letter topic, the record is then dropped
-    /// [default: 5 with a dead letter topic, otherwise 0]
+    /// Drop such records instead
+    #[arg(long, conflicts_with = "dead_letter_topic")]
+    drop_failed: bool,
+    /// Accept compacted topics, in which a job disappears if a later one has the same key
+    #[arg(long)]
+    allow_compacted: bool,
+    /// Deliver each job at once, whatever its header deliver-at says
+    #[arg(long, conflicts_with = "forward_to")]
+    ignore_times: bool,
+    /// Delivery attempts, up to 100, or 0 for no limit [default: 5 with --dead-letter-topic, otherwise 0]
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
     /// Deliver a record again if its worker is silent for this long, 1s to 1h [default: 30s]
@@ -32,11 +41,17 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// The annotations that the flags stand for.
+    pub(super) fn annotations(&self) -> Vec<&'static str> {
+        let flags = [(self.allow_compacted, ALLOW_COMPACTED), (self.ignore_times, IGNORE_TIMES)];
+        flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
+    }
+
     /// These settings together with others, by their names.
     pub(super) fn with(self, others: Vec<Pair>) -> Result<BTreeMap<String, String>, Failure> {
         let ms = |duration: Duration| duration.as_millis().to_string();
         let flags = [
-            pair("errors.deadletterqueue.topic.name", self.dead_letter_topic),
+            pair(DEAD_LETTER_TOPIC, self.dead_letter_topic.or(self.drop_failed.then(String::new))),
             pair("share.delivery.count.limit", self.max_attempts.map(|attempts| attempts.to_string())),
             pair("share.record.lock.duration.ms", self.lease.map(ms)),
             pair("backoff.min.ms", self.backoff.map(|(min, _)| ms(min))),

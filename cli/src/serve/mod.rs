@@ -15,6 +15,8 @@ use caudal_broker::runtime::host::memory;
 use caudal_broker::server::{self, Ready, ServeError};
 use rustix::fs::Mode;
 
+use tokio::sync::Notify;
+
 use crate::context::{Context, print};
 use crate::failure::{Code, Failure};
 use crate::values::{Pair, require_local};
@@ -59,13 +61,40 @@ pub(crate) struct Args {
     /// Validate the configuration, print each setting with its source, and exit
     #[arg(long)]
     check: bool,
+    /// Exit if the data directory is empty and there are no seeds, instead of creating a cluster; the systemd unit passes this
+    #[arg(long)]
+    require_data: bool,
+    /// Create the cluster of a single broker in an empty data directory, and exit
+    #[arg(long, conflicts_with_all = ["check", "require_data", "seeds"])]
+    init: bool,
+}
+
+/// Parts of the names of those options of a store whose values are secret.
+const SECRET_OPTIONS: [&str; 7] =
+    ["SECRET", "SESSION_TOKEN", "_SAS_", "ACCOUNT_KEY", "ACCESS_KEY=", "MASTER_KEY", "STORAGE_TOKEN"];
+
+/// Other users of the machine can see a command line.
+fn check_no_secrets(sets: &[Pair]) -> Result<(), Failure> {
+    let options =
+        sets.iter().filter(|pair| pair.key == "remote.options").flat_map(|pair| pair.value.split(','));
+    for (name, _) in options.filter_map(|option| option.split_once('=')) {
+        let name = name.trim().to_ascii_uppercase();
+        if SECRET_OPTIONS.iter().any(|part| format!("{name}=").contains(part)) {
+            return Err(Failure::usage(format!(
+                "--set remote.options would show {name} in the process list: put it in the environment or the configuration file"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Runs the broker until it is stopped.
 pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Failure> {
+    check_no_secrets(&args.set)?;
     let mut sets: Vec<String> = args.set.iter().map(|pair| format!("{}={}", pair.key, pair.value)).collect();
     sets.extend(args.seeds.iter().map(|seeds| format!("cluster.seeds={seeds}")));
     sets.extend(args.allow_insecure.then(|| "security.allow_insecure=true".to_owned()));
+    sets.extend(args.init.then(|| "data.allow_empty=true".to_owned()));
     let mut draft = Draft::load(args.config.as_deref(), &sets).map_err(cannot_start)?;
     if let Some(dir) = &args.data_dir {
         let wrong = |why| Failure::refused(format!("--data-dir {}: {why}", dir.display()));
@@ -84,16 +113,35 @@ pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Fa
     let log = logging::start(draft.config().log_level, format)?;
     let _flushed = FlushAtEnd(log.clone());
     let mut stop = pin!(signals::listen(log)?);
-    let Some(config) = network::wait(&draft, &mut stop)? else { return Ok(()) };
+    let Some(mut config) = network::wait(&draft, &mut stop)? else { return Ok(()) };
+    // A broker with seeds gets its data from the others.
+    let needs_init = args.require_data && config.cluster_seeds.is_empty();
+    config.data_allow_empty &= !needs_init;
     if let Some(notice) = crate::version::unoptimised() {
         tracing::warn!("{notice}");
     }
     caudal_broker::api::server::set_build(build);
+
+    let is_ready = Notify::new();
+    let stop = async {
+        tokio::select! {
+            () = stop => {}
+            () = is_ready.notified(), if args.init => {}
+        }
+    };
     let stopped = server::run(config, stop, |ready| {
+        is_ready.notify_one();
         // The program that started the broker may not read its stdout. That is no reason to stop.
         drop(print(ready_line(&ready).as_bytes()));
     });
-    stopped.map_err(failure)
+    stopped.map_err(|error| match error {
+        ServeError::Empty { root } if needs_init => Failure::refused(format!(
+            "the data directory {} belongs to no cluster, and there are no seeds: mount its disk. For the first start of a \
+             single broker, run this command once with --init instead of --require-data, as the same user",
+            root.display()
+        )),
+        error => failure(error),
+    })
 }
 
 fn failure(error: ServeError) -> Failure {

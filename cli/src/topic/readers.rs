@@ -104,7 +104,6 @@ impl Readers {
             if let Some(topic) = queue.forward_target() {
                 self.forwarders.entry(topic.to_owned()).or_default().push(queue.name.clone());
             }
-            // A queue does not follow a new topic with the name of a deleted one.
             let mut sources = queue.topics.clone();
             sources.retain(|source| !source.deleted && topics.contains(source.topic.as_str()));
             if sources.is_empty() {
@@ -196,8 +195,7 @@ impl Readers {
             messages.push(match kind {
                 Kind::Group => format!("group {name} reads topic {topic}: it loses {lost}, and its offsets in the topic"),
                 Kind::Queue => format!(
-                    "queue {name} reads topic {topic}: it loses {lost}, and does not follow a new topic of the same name; see \
-                     `caudal queue alter --add-topic` and `caudal queue delete`"
+                    "queue {name} reads topic {topic}: it loses {lost}; if you no longer need the queue, run `caudal queue delete`"
                 ),
             });
         }

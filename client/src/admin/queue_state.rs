@@ -101,7 +101,7 @@ pub struct QueueTopic {
     pub topic_id: TopicId,
     /// The topic's name.
     pub topic: String,
-    /// The topic was deleted. A queue does not follow a new topic of the same name.
+    /// The topic was deleted. The queue does not read a new topic of the same name, or not yet.
     pub deleted: bool,
 }
 

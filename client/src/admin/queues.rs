@@ -1,6 +1,6 @@
 //! Administration of queues. Any broker accepts these calls.
 
-use caudal_proto::{methods, v1 as wire};
+use caudal_proto::{methods, queue, v1 as wire};
 
 use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition, QueueReport};
 use super::{Admin, RunMode, SoughtPartition, group_wire, queue_wire as convert};
@@ -135,6 +135,27 @@ impl QueueBuilder {
         self
     }
 
+    /// Drops the jobs that are rejected or out of attempts. By default, they move to the topic `QUEUE.dead`, which is created.
+    pub fn drop_failed(self) -> Self {
+        self.setting(queue::DEAD_LETTER_TOPIC, "")
+    }
+
+    /// Accepts compacted topics, in which a job disappears if a later one has the same key.
+    pub fn allow_compacted(self) -> Self {
+        self.annotation(queue::ALLOW_COMPACTED, "true")
+    }
+
+    /// Delivers each job at once, whatever its header `deliver-at` says.
+    pub fn ignore_delivery_times(self) -> Self {
+        self.annotation(queue::IGNORE_TIMES, "true")
+    }
+
+    /// Reproduces an existing queue, as a restore does: it gets no default dead letter topic, and its topics may be compacted.
+    pub fn copy_of_existing(mut self) -> Self {
+        self.request.is_copy = true;
+        self
+    }
+
     /// Sets another owner than the caller; see [`QueueAlteration::owner`].
     pub fn owner(mut self, owner: impl Into<String>) -> Self {
         self.request.owner = owner.into();
@@ -191,6 +212,13 @@ impl QueueAlteration {
     pub fn annotation(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.request.annotations.insert(key.into(), value.into());
         self
+    }
+
+    /// Acknowledges the jobs that were deleted before they were finished, as far as this description counts them. Until then,
+    /// they make the cluster unhealthy.
+    pub fn accept_removed(self, description: &QueueDescription) -> Self {
+        let accepted = queue::accept_removals(description.queue.created_ms, description.totals.removed);
+        self.annotation(queue::REMOVALS_ACCEPTED, accepted)
     }
 
     /// Changes nothing unless the annotation has this value, or is absent if the value is empty.

@@ -1,4 +1,4 @@
-//! Produces the dead letters of a queue back to their source partitions.
+//! Delivers the dead letters of a queue again.
 
 mod calls;
 mod dead_letters;
@@ -24,7 +24,7 @@ pub struct Redriven {
     pub dead_letter_topic: String,
     /// How many records were produced again.
     pub records: u64,
-    /// Dead letters of this queue that were passed over: their source is not one of its partitions, the name of a header is not
+    /// Dead letters of this queue that were passed over: they name no source, the name of a header is not
     /// UTF-8, or they are [unverified](RedriveBuilder::unverified).
     pub skipped: u64,
 }
@@ -53,13 +53,13 @@ impl RedriveBuilder {
 
     /// Also produces unverified letters, including those that earlier calls have skipped.
     ///
-    /// On a secured cluster, a letter is unverified if its source topic does not have the same record at the offset that it
-    /// names. Either that record was deleted, or a client wrote the letter: use this only if you trust all who can.
+    /// A letter is unverified if the queue no longer reads its source topic or, on a secured cluster, if that topic does not have
+    /// the same record at the offset that the letter names. Either that record was deleted, or a client wrote the letter: use this only if you trust all who can.
     pub fn unverified(self, unverified: bool) -> Self {
         RedriveBuilder { unverified, ..self }
     }
 
-    /// Produces the letters to their source partitions again.
+    /// Delivers the letters again.
     ///
     /// # Errors
     /// Those of [`Admin::redrive_queue`] and [`Admin::redrive_dead_letter`].
@@ -81,8 +81,8 @@ impl Admin {
         }
     }
 
-    /// Produces a queue's dead letters to their source partitions again, up to the present end of its dead letter topic. Other
-    /// queues skip the copies; consumers of the topic see them. With [`RunMode::ValidateOnly`], only counts them.
+    /// Delivers a queue's dead letters again, up to the present end of its dead letter topic. They are copied to the topic
+    /// `QUEUE.redriven`, which the first redrive creates, and which only this queue reads. With [`RunMode::ValidateOnly`], only counts them.
     ///
     /// A call continues where the previous one stopped. After an interruption, or with concurrent calls, some records may be
     /// produced twice. The progress is stored with [`Admin::alter_queue`], whose permissions are needed.

@@ -193,19 +193,24 @@ impl Location {
         }
     }
 
-    /// Fails with `Unsupported` if the store rejects the conditional write of [`write_new`](Self::write_new). It tries that on
+    /// Fails with `Unsupported` if the store rejects or ignores the conditional write of [`write_new`](Self::write_new). It tries that on
     /// the placeholder of this directory, so it leaves nothing behind but the directory.
     pub fn check_conditional_writes(&self) -> io::Result<()> {
         let Some((bucket, key)) = self.object() else { return Ok(()) };
         let put = |mode| bucket.put(bucket::join(&key, PLACEHOLDER), Bytes::new(), mode);
-        match put(PutMode::Create) {
+        // Of two such writes, at least the second must fail.
+        match put(PutMode::Create).and_then(|()| put(PutMode::Create)) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
             Err(error) => match blame_condition(&error) {
                 // If a plain write fails too, the store objects to something else than the condition.
                 Some(unsupported) => put(PutMode::Overwrite).and(Err(unsupported)),
                 None => Err(error),
             },
-            Ok(()) => Ok(()),
+            Ok(()) => Err(io::Error::new(
+                ErrorKind::Unsupported,
+                "the store ignores conditional writes (If-None-Match), so one run could overwrite another: use a store that \
+                 supports them",
+            )),
         }
     }
 

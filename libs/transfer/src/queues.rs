@@ -34,7 +34,7 @@ pub(crate) fn builder<'a>(
     settings: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
 ) -> QueueBuilder {
-    let builder = topics.into_iter().fold(admin.new_queue(name), QueueBuilder::topic);
+    let builder = topics.into_iter().fold(admin.new_queue(name).copy_of_existing(), QueueBuilder::topic);
     let builder = settings.iter().fold(builder, |builder, (key, value)| builder.setting(key, value));
     annotations.iter().fold(builder, |builder, (key, value)| builder.annotation(key, value))
 }

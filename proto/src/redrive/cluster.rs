@@ -52,7 +52,8 @@ pub trait Cluster: Sync {
         max_bytes: u32,
     ) -> impl Future<Output = Result<Fetched, Self::Error>> + Send;
 
-    /// Produces the records in order. Returns how many of the first ones were acknowledged, and why the next one was not.
+    /// Produces the records in order, after adding the topic for redrives to the queue if they need it. Returns
+    /// how many of the first ones were acknowledged, and why the next one was not.
     /// It may stop without an error if it [is out of time](Cluster::is_out_of_time), but not before the first record.
     fn produce(&self, retries: &[Retry]) -> impl Future<Output = (usize, Result<(), Self::Error>)> + Send;
 

@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 
-use super::{DIGEST_HEADER, QUEUE_HEADER, digest};
+use super::{DIGEST_HEADER, QUEUE_HEADER, SOURCE_HEADER, digest};
 use crate::batch::Record;
+use crate::queue::redriven_topic;
+use crate::timer::due_topic;
 use crate::{delay, v1};
 
 /// The beginning of the headers that a queue adds to a dead letter.
@@ -31,27 +33,43 @@ pub fn is_bookkeeping(name: &[u8]) -> bool {
 /// The record that retries a dead letter, and where it must be produced.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Retry {
-    /// The source topic.
+    /// A topic of the queue's own.
     pub topic: String,
-    /// The source partition.
+    /// Its partition.
     pub partition: i32,
     /// It must be produced with exactly this timestamp and these headers, or other queues deliver it too.
     pub record: v1::Record,
 }
 
 impl Retry {
-    /// `None` if the letter names no source, or the name of a header is not UTF-8.
-    pub(super) fn of(letter: &Record, queue: &str, is_forwarding: bool, now_ms: i64) -> Option<Retry> {
-        let topic = letter_header(letter, "topic")?;
-        let partition = letter_header(letter, "partition")?.parse().ok()?;
+    /// `source` is the topic and partition that the letter names, and `is_read` says whether the queue still has that.
+    /// `None` if the name of a header is not UTF-8.
+    pub(super) fn of(
+        letter: &Record,
+        queue: &str,
+        source: (&str, i32),
+        is_read: bool,
+        now_ms: i64,
+    ) -> Option<Retry> {
+        let redriven = redriven_topic(queue);
+        let is_own = is_read
+            && [&redriven, &delay::waiting_topic(queue), &due_topic(queue)]
+                .iter()
+                .any(|own| *own == source.0);
+        let (topic, partition) = if is_own { (source.0.to_owned(), source.1) } else { (redriven, 0) };
+
         let mut headers = Vec::new();
         for (name, value) in &letter.headers {
             if !is_bookkeeping(&name) {
                 headers.push(v1::RecordHeader { key: String::from_utf8(name.to_vec()).ok()?, value });
             }
         }
-        if is_forwarding {
-            resolve_delays(letter, &mut headers);
+        resolve_delays(letter, &mut headers);
+        if !is_own {
+            let position =
+                format!("{}:{}:{}", source.0, source.1, letter_header(letter, "offset").unwrap_or_default());
+            headers.retain(|header| header.key != SOURCE_HEADER);
+            headers.push(v1::RecordHeader { key: SOURCE_HEADER.to_owned(), value: Some(position.into()) });
         }
         headers.push(v1::RecordHeader { key: QUEUE_HEADER.to_owned(), value: Some(queue.to_owned().into()) });
         let digest = digest(

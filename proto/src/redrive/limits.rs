@@ -11,3 +11,6 @@ pub(super) const CACHED_ORIGINALS_MAX: usize = 4_096;
 
 /// Letters of one queue that were retried out of order. Each takes about 10 bytes of the queue's 32 KiB of annotations.
 pub(super) const RETRIED_MAX: usize = 1_000;
+
+/// Separate ranges of unverified letters that are remembered exactly. Each takes about 20 bytes of the annotations.
+pub(super) const SKIPPED_RANGES_MAX: usize = 250;

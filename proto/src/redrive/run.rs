@@ -1,9 +1,9 @@
-//! Produces dead letters to their source partitions, and stores the progress.
+//! Produces dead letters to topics of their queue's own, and stores the progress.
 //!
 //! # Invariants
 //! * A letter counts as redriven only after its record is acknowledged, so a failure repeats records but loses none.
 //! * The progress is changed by compare-and-set, so concurrent runs keep each other's changes.
-//! * Records go only to the partitions of the queue's topics.
+//! * An unverified letter is produced only on request, and stays pending until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,6 @@ use super::limits::{RETRIED_MAX, STEP_BYTES, STEP_LETTERS_MAX};
 use super::originals::{Origin, Originals};
 use super::{Cluster, Problem, Progress, Retry, is_letter_of, letter_header};
 use crate::batch::{self, INFLATE_BYTES_MAX, Record};
-use crate::delay::waiting_topic;
 
 /// The queue whose dead letters are redriven, and how.
 #[derive(Debug, Clone, Default)]
@@ -55,9 +54,9 @@ pub enum Letters {
 pub struct Counts {
     /// The records that were produced, or the letters that were discarded.
     pub records: u64,
-    /// Skipped letters whose source is not a partition of the queue, or that have a header name that is not UTF-8.
+    /// Skipped letters that name no source, or that have a header name that is not UTF-8.
     pub invalid: u64,
-    /// Skipped letters that do not match their originals.
+    /// Skipped letters that do not match their originals, or whose source is not a partition of the queue.
     pub unverified: u64,
     /// The time ran out before all letters were read.
     pub is_incomplete: bool,
@@ -72,7 +71,7 @@ pub async fn run<C: Cluster>(cluster: &C, plan: Plan, letters: Letters) -> Resul
 }
 
 /// Marks letters as done without producing them, so that no later run retries them. They need not be valid or verified.
-/// [`Letters::Before`] includes the unverified letters that earlier runs have skipped, but does not count them.
+/// [`Letters::Before`] includes the unverified letters that earlier runs have skipped.
 ///
 /// # Errors
 /// See [`run`].
@@ -184,7 +183,7 @@ impl<C: Cluster> Run<'_, C> {
         let mut has_advanced = false;
         for (partition, end) in ends {
             let mut next = match self.plan.with_unverified {
-                true => self.progress.unverified_position(partition),
+                true => self.progress.first_pending(partition),
                 false => self.progress.position(partition),
             };
             while next < end {
@@ -222,8 +221,8 @@ impl<C: Cluster> Run<'_, C> {
         if !self.plan.validate_only && next > start {
             let with_unverified = self.plan.with_unverified;
             let advance = |progress: &mut Progress| {
-                if let Some(first) = step.unverified.first() {
-                    progress.skip_unverified(partition, *first);
+                for offset in &step.unverified {
+                    progress.skip_unverified(partition, *offset);
                 }
                 match with_unverified {
                     true => progress.advance_with_unverified(partition, next),
@@ -273,50 +272,43 @@ impl<C: Cluster> Run<'_, C> {
     }
 
     async fn add(&mut self, partition: i32, letter: &Record, step: &mut Step) -> Result<(), C::Error> {
-        // A letter that an earlier run has skipped is not reported again.
-        let is_pending = self.progress.is_pending(partition, letter.offset);
         match self.examine(partition, letter).await? {
             Verdict::Produce(retry) => {
                 step.retries.push(retry);
                 step.offsets.push(letter.offset);
             }
-            Verdict::Invalid if is_pending => step.invalid.push(letter.offset),
-            Verdict::Unverified if is_pending => step.unverified.push(letter.offset),
-            Verdict::Discard if is_pending => step.discarded += 1,
-            Verdict::Discard | Verdict::Invalid | Verdict::Unverified | Verdict::AlreadyRedriven => {}
+            Verdict::Invalid => step.invalid.push(letter.offset),
+            Verdict::Unverified => step.unverified.push(letter.offset),
+            Verdict::Discard => step.discarded += 1,
+            Verdict::AlreadyRedriven => {}
         }
         Ok(())
     }
 
     async fn examine(&mut self, partition: i32, letter: &Record) -> Result<Verdict, C::Error> {
-        if self.discards {
-            let is_open = self.progress.may_be_retried(partition, letter.offset);
-            return Ok(if is_open { Verdict::Discard } else { Verdict::AlreadyRedriven });
-        }
-        let is_source = |retry: &Retry| {
-            let count = self.plan.sources.get(&retry.topic).copied().unwrap_or(0);
-            usize::try_from(retry.partition).is_ok_and(|partition| partition < count)
-        };
-        let is_forwarding = self.plan.sources.contains_key(&waiting_topic(&self.plan.queue));
-        let retry = Retry::of(letter, &self.plan.queue, is_forwarding, self.cluster.now_ms());
-        let Some(retry) = retry.filter(is_source) else {
-            return Ok(Verdict::Invalid);
-        };
-        if !self.progress.may_be_retried(partition, letter.offset) {
+        if !self.progress.is_pending(partition, letter.offset) {
             return Ok(Verdict::AlreadyRedriven);
         }
-        let is_pending = self.progress.is_pending(partition, letter.offset);
-        if !self.plan.must_verify {
-            let is_wanted = is_pending || self.plan.with_unverified;
-            return Ok(if is_wanted { Verdict::Produce(retry) } else { Verdict::AlreadyRedriven });
+        if self.discards {
+            return Ok(Verdict::Discard);
         }
+
+        let Some((topic, number)) = source_of(letter) else { return Ok(Verdict::Invalid) };
+        let is_read = self.plan.sources.get(&topic).is_some_and(|count| (number as usize) < *count);
+        let now_ms = self.cluster.now_ms();
+        let Some(retry) = Retry::of(letter, &self.plan.queue, (&topic, number), is_read, now_ms) else {
+            return Ok(Verdict::Invalid);
+        };
+        if is_read && !self.plan.must_verify {
+            return Ok(Verdict::Produce(retry));
+        }
+
         let offset = letter_header(letter, "offset").and_then(|text| text.parse::<i64>().ok());
-        let origin =
-            offset.filter(|offset| *offset >= 0).map(|offset| (retry.topic.clone(), retry.partition, offset));
+        let origin = offset.filter(|offset| is_read && *offset >= 0).map(|offset| (topic, number, offset));
         if let Some(origin) = origin
             && self.originals.has(self.cluster, &origin, letter).await?
         {
-            let is_first = is_pending && self.verified.insert(origin);
+            let is_first = self.verified.insert(origin);
             return Ok(if is_first { Verdict::Produce(retry) } else { Verdict::AlreadyRedriven });
         }
         Ok(if self.plan.with_unverified { Verdict::Produce(retry) } else { Verdict::Unverified })
@@ -345,6 +337,12 @@ impl<C: Cluster> Run<'_, C> {
         let action = if self.discards { "discard" } else { "redrive" };
         C::with_context(error, format!("cannot {action} offset {offset} of {topic}:{partition}"))
     }
+}
+
+/// The topic and partition that a letter names.
+fn source_of(letter: &Record) -> Option<(String, i32)> {
+    let partition = letter_header(letter, "partition")?.parse().ok().filter(|number| *number >= 0)?;
+    Some((letter_header(letter, "topic")?, partition))
 }
 
 /// The record at this offset, which only the first batch of a fetch can have.

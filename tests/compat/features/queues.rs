@@ -141,7 +141,8 @@ async fn a_queue_keeps_its_leases_attempts_order_and_dead_letters() {
 
         if let Some(name) = saved["single_retry"].as_str() {
             site.ok(format!("queue redrive {name}"));
-            assert_eq!(site.consume(&format!("{name} -o 3")), "3:b=retried 4:a=older 5:c=newer");
+            assert_eq!(site.consume(&format!("{name} -o 3")), "3:b=retried");
+            assert_eq!(site.consume(&format!("{name}.redriven")), "0:a=older 1:c=newer");
         }
     })
     .await;

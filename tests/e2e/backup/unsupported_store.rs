@@ -87,6 +87,12 @@ fn a_backup_that_may_not_delete_its_lock_fails_instead_of_waiting_for_itself() {
     let (endpoint, _requests) = store(move |lines| {
         let words: Vec<_> = lines[0].split(' ').collect();
         match words[0] {
+            "PUT"
+                if words[1].ends_with(".keep")
+                    && lines.iter().any(|line| line.starts_with("if-none-match")) =>
+            {
+                error(412, "PreconditionFailed")
+            }
             "PUT" => {
                 claims.extend(
                     words[1]

@@ -22,7 +22,7 @@ cleanup.policy = "compact"
 #[test]
 fn a_file_is_applied_once_and_exported_unchanged() {
     let broker =
-        Fixture::new().topic("users -c retention.ms=1d").topic("unnamed -c retention.ms=1d").broker();
+        Fixture::new().topic("users -r 1 -c retention.ms=1d").topic("unnamed -c retention.ms=1d").broker();
     let windows = broker.input(format!("\u{feff}{}", FILE.replace('\n', "\r\n")));
     let before = broker.ok("topic export");
     assert!(windows.ok("topic apply - --dry-run").contains("plan: 1 to create, 1 to change, 0 unchanged"));

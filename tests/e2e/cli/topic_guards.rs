@@ -13,7 +13,7 @@ fn with_readers(arguments: &str) -> Broker {
     let broker = Fixture::new().topic(format!("t {arguments}")).topic("other").broker();
     broker.input("k:v\n".repeat(10)).ok(["produce", "t", "-f", "%k:%v\n"]);
     broker.ok("consume t -g g -n 4");
-    broker.ok("queue create q --topic t --from start");
+    broker.ok("queue create q --topic t --from start --allow-compacted --drop-failed");
     broker.input("x\n").ok("produce other");
     broker.ok("consume other -g elsewhere -n 1");
     broker

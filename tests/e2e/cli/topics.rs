@@ -51,8 +51,6 @@ fn deleting_a_topic_names_the_queues_that_use_it() {
     assert!(stderr("failed --dry-run").contains("queue jobs writes its dead letters to topic failed"));
     assert_eq!(stderr("other --yes"), "");
     assert!(stderr("tasks --yes").contains(reads));
-    broker.ok("topic create tasks");
-    assert_eq!(stderr("tasks --yes"), "", "the queue does not read the new topic");
 }
 
 #[test]

@@ -63,7 +63,7 @@ async fn an_old_form_retries_no_other_letters_than_it_has_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_that_its_source_rejects_stays_listed() {
+async fn a_letter_whose_copy_is_rejected_stays_listed() {
     let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     fixture.reject_all("a").await;
     let producer = fixture.client.producer().codec(Codec::Zstd).build().await.unwrap();
@@ -75,10 +75,11 @@ async fn a_letter_that_its_source_rejects_stays_listed() {
     let client = Client::of(&fixture);
 
     // A compacted topic rejects the record without a key.
-    fixture.ok("topic alter --yes tasks --set cleanup.policy=compact");
+    fixture.ok("queue alter jobs --allow-compacted");
+    fixture.ok("topic create jobs.redriven -c cleanup.policy=compact");
     apply(&client, &client.get(REDRIVE)).assert(400, "redrive offset 1 of failed:0");
     assert_eq!(listed(&client.get(LIST)), ["0@1"]);
-    fixture.ok("topic alter --yes tasks --set cleanup.policy=delete");
+    fixture.ok("topic alter --yes jobs.redriven --set cleanup.policy=delete");
     apply(&client, &client.get(REDRIVE)).assert(200, "Retried 1 dead letter of");
     assert_eq!(fixture.ok("consume --queue jobs -e -f %V,"), "1,2000000,");
 }
@@ -94,7 +95,7 @@ async fn the_list_has_pages_and_omits_the_letters_of_other_queues() {
     assert_eq!(listed(&first), (1..=50).map(|offset| format!("0@{offset}")).collect::<Vec<_>>());
     let link = first.body.split("rel=\"next\" href=\"").nth(1).unwrap().split('"').next().unwrap();
     assert_eq!(listed(&client.get(&link.replace("&amp;", "&"))), ["0@51", "0@52"]);
-    fixture.ok("queue create plain --topic tasks");
+    fixture.ok("queue create plain --topic tasks --drop-failed");
     client.get("/ui/queue/dead-letters?id=plain").assert(200, "has no dead letter topic");
 }
 
@@ -111,18 +112,18 @@ async fn a_dead_letter_cannot_be_sent_to_its_topic_again() {
     assert_page(">Retry</a>");
     fixture.ok("queue redrive jobs");
     assert_page("has already been retried");
-    fixture.ok("queue delete jobs --yes");
-    assert_page("cannot be retried here");
-    for (topic, offset) in [("failed", 0), ("tasks", 1)] {
+    for (topic, offset) in [("failed", 0), ("jobs.redriven", 0)] {
         let form = client.get(&format!("/ui/topics/{topic}/produce?partition=0&offset={offset}"));
         assert!(
             form.status == 200 && !form.body.contains("__dlq") && !form.body.contains("__redrive"),
             "{form:?}"
         );
     }
+    fixture.ok("queue delete jobs --yes");
+    assert_page("cannot be retried here");
     // An application has copied the headers.
     fixture.input("v\n").ok("produce tasks -H __dlq.errors.group=jobs -H __dlq.errors.target=failed");
-    client.get("/ui/topics/tasks/record?partition=0&offset=2").assert(200, "Send again");
+    client.get("/ui/topics/tasks/record?partition=0&offset=1").assert(200, "Send again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -138,7 +139,7 @@ async fn the_result_for_one_letter_is_shown_above_the_others() {
     let discarded = client.post(DISCARD, &[&preview.hidden_fields()[..], &[("step", "apply")]].concat());
     discarded.assert(200, "Discarded 1 dead letter");
     assert_eq!(listed(&discarded), ["0@0"]);
-    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcb");
+    assert_eq!(fixture.ok("consume jobs.redriven -e -f %v"), "b");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -164,7 +165,7 @@ async fn the_overview_counts_failed_jobs_until_they_are_discarded() {
     fixture.ok("queue discard jobs --all --yes");
     assert!(!client.get("/ui/").body.contains("deleted before a retry"));
 
-    fixture.ok("queue create plain --topic tasks");
+    fixture.ok("queue create plain --topic tasks --drop-failed");
     fixture.run(["consume", "--queue", "plain", "-n", "1", "--exec", "exit 65"]);
     client.get("/ui/").assert(200, "1 failed job dropped");
 }

@@ -7,7 +7,7 @@ use caudal_tests::console::Client;
 fn a_compacted_topic_gets_retention_or_partitions_only_after_confirmation() {
     let broker = Fixture::new().topic("t -c cleanup.policy=compact").broker();
     broker.input("k:v\n").ok(["produce", "t", "-f", "%k:%v\n"]);
-    broker.ok("queue create indexer --topic t");
+    broker.ok("queue create indexer --topic t --allow-compacted");
     let client = Client::of(&broker);
     client.post("/ui/topics/t/delete", &[("step", "preview")]).assert(200, "indexer");
 

@@ -64,7 +64,13 @@ async fn tools_set_read_and_reset_own_settings() {
     assert_eq!(value(&changed, "durability"), ("synced", 5));
     assert_eq!(value(&changed, "schema.validation.value"), ("full", 1));
 
+    // A tool that writes back only the writable settings keeps ours, which are reported as read-only.
     replace(&mut client, &OWN).await;
     replace(&mut client, &[("retention.ms", "5000")]).await;
-    assert_eq!(value(&configs(&mut client, TOPIC, "t").await, "durability"), ("synced", 5));
+    let kept = configs(&mut client, TOPIC, "t").await;
+    for (name, expected) in OWN {
+        assert_eq!(value(&kept, name), (expected, 1), "{name}");
+    }
+    replace(&mut client, &[("schema.validation.value", "none")]).await;
+    assert_eq!(value(&configs(&mut client, TOPIC, "t").await, "schema.validation.value"), ("none", 1));
 }

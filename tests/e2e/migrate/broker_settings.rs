@@ -37,7 +37,10 @@ fn each_difference_is_named_with_the_setting_that_removes_it() {
     let mut sites = Sites::with_source(Fixture::new().settings(&CHANGED));
     sites.source.ok("topic create orders");
     sites.target.stop().unwrap();
-    sites.target.restart_with(&["topic.message.timestamp.before.max.ms=1000"]).unwrap();
+    sites
+        .target
+        .restart_with(&["topic.message.timestamp.before.max.ms=1000", "offset_retention=7d"])
+        .unwrap();
 
     let plan = sites.migrate("--dry-run --json").json();
     assert_eq!(advised(&plan), CHANGED);

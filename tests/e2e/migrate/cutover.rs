@@ -53,7 +53,7 @@ fn the_dry_run_lists_what_can_and_cannot_be_copied_and_changes_nothing() {
     sites.source.ok("topic create orders taken other -c flush.ms=5");
     write(&sites.source, "orders", 0, "a=0 b=1");
     sites.source.ok("consume orders -g billing -n 1");
-    sites.source.ok("queue create jobs --topic orders");
+    sites.source.ok("queue create jobs --topic orders --drop-failed");
     sites.target.ok("topic create taken");
 
     let outcome = sites.migrate("--dry-run --exclude oth* --json");

@@ -67,7 +67,7 @@ async fn consume_accepts_exactly_what_it_has_written_and_a_seek_replays_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_input_is_named_in_one_line() {
-    let fixture = Jobs::start(&[]).await;
+    let fixture = Jobs::start(&[(DEAD_LETTERS.0, "")]).await;
     for (line, code, expected) in [
         ("queue create q", 2, "--topic"),
         ("queue create jobs --topic tasks", 1, "exists"),

@@ -82,7 +82,7 @@ fn a_delay_does_not_start_again_at_a_redrive() {
     broker.ok("topic delete tasks --yes");
     broker.ok("topic create tasks");
     broker.ok("queue redrive timer");
-    let retry = broker.ok(format!("consume later -e -f {HEADERS}"));
+    let retry = broker.ok(format!("consume timer.redriven -e -f {HEADERS}"));
     assert!(retry.contains("job:deliver_at=1700000600000,"), "{retry}");
     assert!(broker.ok(format!("consume tasks -n 1 -f {HEADERS}")).contains(DUE));
 }

@@ -16,7 +16,7 @@ async fn a_discarded_letter_is_not_listed_counted_or_redriven() {
     assert_eq!(fixture.json("queue list")["queues"][0]["dead_letters"], 2);
     assert_eq!(fixture.json("queue redrive jobs --letter 0@1 --unverified")["records"], 0);
     assert_eq!(fixture.json("queue redrive jobs --unverified")["records"], 2);
-    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcac");
+    assert_eq!(fixture.ok("consume jobs.redriven -e -f %v"), "ac");
     assert_eq!(fixture.ok("consume failed -e -f %v"), "abc");
 }
 
@@ -60,6 +60,6 @@ async fn a_redrive_of_unverified_letters_does_not_return_to_discarded_ones() {
     let progress =
         format!("{} 0:1 u0:0", admin.describe_topics(&["failed"]).await.unwrap().remove(0).1.unwrap().id);
     admin.alter_queue("jobs").annotation(PROGRESS_ANNOTATION, progress).apply().await.unwrap();
-    assert_eq!(admin.discard_dead_letters("jobs", false).await.unwrap().records, 2);
+    assert_eq!(admin.discard_dead_letters("jobs", false).await.unwrap().records, 3);
     assert_eq!(admin.redrive("jobs").unverified(true).run().await.unwrap().records, 0);
 }

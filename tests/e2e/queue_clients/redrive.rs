@@ -19,14 +19,14 @@ async fn write_letter(fixture: &Jobs, [queue, topic, partition]: [&str; 3], valu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
+async fn a_dead_letter_returns_once_and_only_to_its_queue() {
     let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     fixture.client.admin().add_partitions("tasks", 2, false).await.unwrap();
     fixture.ok("queue create other --topic tasks");
     produce(&fixture, NewRecord::to("tasks").partition(1).key("k").value("v"), &[("trace", "7")]).await;
     let receiver = fixture.receiver().await;
     let mut message = next(&receiver).await;
-    for offset in 1..=2 {
+    for offset in 0..=1 {
         message.reject().await.unwrap();
         drained(&fixture.client).await;
         for (line, records) in
@@ -38,9 +38,9 @@ async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
         let record = message.record().clone();
         assert_eq!(
             (record.partition, record.offset, record.key, record.value),
-            (1, offset, Some("k".into()), Some("v".into()))
+            (0, offset, Some("k".into()), Some("v".into()))
         );
-        let headers = [("trace", "7"), ("__redrive.queue", "jobs")];
+        let headers = [("trace", "7"), ("__redrive.source", "tasks:1:0")];
         assert_eq!(
             record.headers[..2],
             headers.map(|(key, value)| Header { key: key.into(), value: Some(value.into()) })
@@ -63,7 +63,7 @@ async fn a_letter_that_was_retried_singly_is_not_listed_counted_or_redriven() {
     assert_eq!(admin.describe_queue("jobs").await.unwrap().dead_letters, Some(2));
     assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
     assert_eq!(fixture.json("queue redrive jobs --letter 0@2")["records"], 0);
-    assert_eq!(fixture.ok("consume tasks -e -f %v"), "abcbac");
+    assert_eq!(fixture.ok("consume jobs.redriven -e -f %v"), "bac");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +117,7 @@ async fn foreign_and_forged_letters_are_not_produced() {
     }
     write_letter(&fixture, ["jobs", "tasks", "0"], "good").await;
     assert!(fixture.fails("queue redrive jobs", 4).contains("skipped 3 dead letters"));
-    assert_eq!(fixture.ok("consume tasks payroll -e"), "good\n");
+    assert_eq!(fixture.ok("consume tasks payroll jobs.redriven -e"), "good\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,28 +127,29 @@ async fn a_failed_redrive_resumes_at_the_record_that_was_not_written() {
         write_letter(&fixture, ["jobs", "tasks", "0"], &noise(size)).await;
     }
     fixture.ok("topic trim failed --before-offset 1 --yes");
-    fixture.ok("topic alter tasks --set max.message.bytes=2048");
+    fixture.ok("topic create jobs.redriven -c max.message.bytes=2048");
     let error = fixture.fails("queue redrive jobs", 1);
     assert!(error.contains("cannot redrive offset 2 of failed:0"), "{error}");
-    fixture.ok("topic alter tasks --unset max.message.bytes");
+    fixture.ok("topic alter jobs.redriven --unset max.message.bytes");
     assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
-    assert_eq!(fixture.ok("consume tasks -e -f %V,"), "2,5000,3,");
+    assert_eq!(fixture.ok("consume --queue jobs -e -f %V,"), "2,5000,3,");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copied_redrive_headers_hide_no_record() {
     let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     fixture.ok("topic create next");
-    fixture.ok("queue create other --topic tasks,next");
     write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
     fixture.ok("queue redrive jobs");
+    // Earlier releases wrote such copies to the input, which other queues also read.
+    fixture.ok("queue create other --topic tasks,next,jobs.redriven");
     let record = next(&fixture.receiver().await).await.record().clone();
     let headers: Vec<_> = record
         .headers
         .iter()
         .map(|it| (str::from_utf8(&it.key).unwrap(), str::from_utf8(it.value.as_ref().unwrap()).unwrap()))
         .collect();
-    let copy = NewRecord::to("tasks").value("v").timestamp_ms(record.timestamp_ms);
+    let copy = NewRecord::to("jobs.redriven").value("v").timestamp_ms(record.timestamp_ms);
     let mut moved = copy;
     moved.topic = "next";
     for changed in [moved, copy.value("w"), copy.timestamp_ms(record.timestamp_ms - 1)] {
@@ -156,17 +157,18 @@ async fn copied_redrive_headers_hide_no_record() {
     }
     produce(&fixture, copy, &[&headers[..], &[("stage", "2")]].concat()).await;
     // The marks of release 0.3.0: only the first is in the topic of its queue.
-    for (topic, queue) in [("tasks", "jobs"), ("next", "jobs"), ("tasks", "missing")] {
+    fixture.ok("queue create old --topic tasks");
+    for (topic, queue) in [("tasks", "old"), ("next", "old"), ("tasks", "missing")] {
         produce(&fixture, NewRecord::to(topic).value("old"), &[("__redrive.queue", queue)]).await;
     }
     // The broker's timestamp does not invalidate a real mark.
-    fixture.ok("topic alter tasks --set message.timestamp.type=LogAppendTime");
+    fixture.ok("topic alter jobs.redriven --set message.timestamp.type=LogAppendTime");
     write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
     fixture.ok("queue redrive jobs");
     let output = fixture.ok("consume --queue other -e -f %t%o,");
     let mut delivered: Vec<_> = output.split_terminator(',').collect();
     delivered.sort_unstable();
-    assert_eq!(delivered, ["next0", "next1", "tasks1", "tasks2", "tasks3", "tasks5"]);
+    assert_eq!(delivered, ["jobs.redriven1", "jobs.redriven2", "jobs.redriven3", "next0", "next1", "tasks1"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -189,5 +191,5 @@ async fn a_record_that_fits_only_compressed_becomes_a_dead_letter_and_is_redrive
     }
     drained(&fixture.client).await;
     assert_eq!([(); 2].map(|()| fixture.json("queue redrive jobs")["records"].take()), [3, 0]);
-    assert_eq!(fixture.ok("consume tasks -e -f %V,"), "1,2000000,3,".repeat(2));
+    assert_eq!(fixture.ok("consume jobs.redriven -e -f %V,"), "1,2000000,3,");
 }

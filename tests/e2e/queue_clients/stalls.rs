@@ -18,18 +18,18 @@ async fn one_worker_reaches_the_records_behind_ten_that_always_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recreated_topic_is_reported_by_explain_workers_and_health() {
+async fn a_recreated_topic_that_the_queue_cannot_follow_is_reported_by_explain_workers_and_health() {
     let fixture = Jobs::start(&[]).await;
     fixture.ok("topic delete tasks --yes");
-    fixture.ok("topic create tasks");
-    fixture.produce("a").await;
+    fixture.ok("topic create tasks -c cleanup.policy=compact");
+    fixture.input("a\n").ok("produce tasks -k k");
     let explained = fixture.ok("queue explain jobs");
     assert!(explained.contains("created again") && !explained.contains("No lag"), "{explained}");
     let output = fixture.run("consume --queue jobs -e");
     assert!(output.code == 0 && output.stderr.contains("created again"), "{output:?}");
     wait::until("the warning is logged", || wait::contains(fixture.log(), "queue-blocked"));
     assert!(fixture.json("cluster health").to_string().contains("created again"));
-    fixture.ok("queue alter jobs --add-topic tasks");
+    fixture.ok("queue alter jobs --add-topic tasks --allow-compacted");
     assert_eq!(fixture.ok("consume --queue jobs -e"), "a\n");
 }
 

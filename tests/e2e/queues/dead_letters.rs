@@ -83,7 +83,11 @@ async fn a_loop_of_dead_letter_topics_ends_and_keeps_the_record() {
         );
     }
     assert_eq!(blocked(&setup, "q", "form a loop").await.counts.unwrap().dead, 1);
-    let unset = v1::AlterQueueRequest { queue: "q".into(), reset: vec![TARGET.into()], ..Default::default() };
+    let unset = v1::AlterQueueRequest {
+        queue: "q".into(),
+        set: [(TARGET.into(), String::new())].into(),
+        ..Default::default()
+    };
     setup.service().alter_queue(unset).await.unwrap();
     assert_eq!(values(&setup.receive("q", 1).await), ["a"]);
 }

@@ -336,8 +336,11 @@ async fn unsafe_settings_and_other_receivers_are_rejected() {
     }
     let status = timer.queues.receive(request("timer", 1)).await.unwrap_err();
     assert!(status.message().contains("to topic \"tasks\""), "{status}");
-    broker.ok("topic alter --yes timer.waiting -c retention.ms=1d");
-    timer.has_problem("Waiting records can be lost").await;
+    assert!(
+        broker
+            .fails("topic alter --yes timer.waiting -c retention.ms=1d", 1)
+            .contains("could lose waiting records")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 mod compaction;
 mod dead_letter_count;
 mod dead_letters;
+mod defaults;
 mod delays;
 mod delivery;
 mod filters;

@@ -81,7 +81,7 @@ fn a_user_who_may_read_one_topic_backs_up_its_schemas_and_is_warned_of_the_other
     broker.input(r#""int""#).ok("schema register hidden-value -");
     broker.input("the-backup-password").ok("user create saver --password-stdin");
     broker.ok("access allow saver read,describe-configs t");
-    let line = format!("backup create {} --no-users --json", broker.path("backup").display());
+    let line = format!("backup create {} --topic t --no-users --json", broker.path("backup").display());
     let outcome = as_user(&broker, "saver", "the-backup-password").run(line);
     outcome.assert_fails(0, "omits 1 schema subject");
     assert_eq!(outcome.json()["schemas"], 1);

@@ -297,6 +297,7 @@ impl World {
             partitions: vec![vec![NodeId(1)]; partitions],
             values: TopicValues::default(),
             pinned: false,
+            has_default_replicas: false,
         };
         self.catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
     }
@@ -326,7 +327,8 @@ impl World {
     }
 
     pub(super) fn look(&mut self) -> bool {
-        let commands = self.groups.outdated(&GroupsContext { topics: &self.catalog, now_ms: 0 }, i64::MAX);
+        let commands =
+            self.groups.outdated(&GroupsContext { topics: &self.catalog, now_ms: 0 }, Some(i64::MAX));
         let found = !commands.is_empty();
         self.planned.extend(commands.into_iter().map(|command| (GroupRequest::List, command)));
         found

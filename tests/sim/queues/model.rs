@@ -223,6 +223,15 @@ impl Model {
             Outcome::Release => self.fail(place, duration_ms),
             Outcome::Reject => self.record(place).state = State::Dead,
             Outcome::Return => self.record(place).take_back(),
+            Outcome::Postpone => {
+                self.count("postponed", true);
+                let from_ms = self.clock_ms + u64::from(duration_ms.unwrap_or(0));
+                let waits = !self.follows_available(place);
+                self.record(place).take_back();
+                if waits {
+                    self.record(place).state = State::Available { from_ms };
+                }
+            }
             Outcome::Extend => {
                 self.record(place).state = self.leased(lease, duration_ms.unwrap_or(self.rules.lease_ms))
             }
@@ -305,7 +314,8 @@ impl Model {
         }
         let (Status { counts, totals, .. }, times) =
             (status, |event| self.events.get(event).copied().unwrap_or(0));
-        let expected = ["delivered", "accepted", "expired", "dead letters", "dropped"].map(times);
+        let mut expected = ["delivered", "accepted", "expired", "dead letters", "dropped"].map(times);
+        expected[0] -= times("postponed");
         let actual =
             [totals.delivered, totals.accepted, totals.expired, totals.dead_lettered, totals.dropped];
         require!(

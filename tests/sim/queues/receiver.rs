@@ -71,12 +71,14 @@ impl Receiver {
                 }
                 0..4 => Outcome::Release,
                 4 => Outcome::Reject,
-                5 | 6 => Outcome::Return,
+                5 => Outcome::Return,
+                6 => Outcome::Postpone,
                 _ => Outcome::Extend,
             };
             self.held.extend((outcome == Outcome::Extend).then(|| settlement.clone()));
             settlement.set_outcome(outcome);
-            settlement.duration_ms = connection.rng.once_in(4).then_some(1200);
+            settlement.duration_ms =
+                (connection.rng.once_in(4) || outcome == Outcome::Postpone).then_some(1200);
         }
         chosen.dedup_by(|next, run| {
             let continues = *next == Settlement { span: Span::of(run.span.last + 1), ..run.clone() };

@@ -1,8 +1,10 @@
 //! Clocks that are wrong: what the brokers delete, refuse and lead then.
 
+use std::sync::Arc;
+
 use caudal_broker::ids::{Offset, PartitionId, TopicId};
 use caudal_broker::limits::{CLOCK_FOLLOWED_MS, RETENTION_TICKS};
-use caudal_broker::node::{Call, Input, Reply};
+use caudal_broker::node::{Call, Input, Release, Reply};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::shard::ShardInput;
 use caudal_broker::state::{GroupReply, GroupRequest, NewOffset};
@@ -173,5 +175,15 @@ fn records_from_the_future_go_when_they_have_been_there_for_long_enough() {
     world.now.wall_ms += 7 * DAY_MS;
     world.now.mono_ms += 7 * DAY_MS as u64;
     world.pulses(220);
-    assert!(world.log_starts(partition).iter().all(|start| *start > 0));
+    assert_eq!(world.log_starts(partition), [0, 0, 0], "a queue may need the records");
+
+    // A release deletes only what has expired, however far it reaches.
+    assert!(world.is_acknowledged(partition));
+    let release =
+        Arc::new(Release { log_starts: [(partition, Offset(i64::MAX))].into(), ..Release::default() });
+    for at in 0..3 {
+        world.tell(at, &|| ShardInput::Machine(Input::Release(Arc::clone(&release))));
+    }
+    world.pulses(20);
+    assert!(world.log_starts(partition).iter().all(|start| (1..=2).contains(start)));
 }

@@ -19,7 +19,7 @@ pub fn creation(topics: &[&str], dead_letters: &str) -> v1::CreateQueueRequest {
     v1::CreateQueueRequest {
         queue: QUEUE.into(),
         topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
-        settings: [setting].into_iter().filter(|(_, topic)| !topic.is_empty()).collect(),
+        settings: [setting].into(),
         ..Default::default()
     }
 }

@@ -28,7 +28,7 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     let keys = |cli: &Cli| cli.json("user keys")["keys"].take();
     source.ok("access allow ann read t* --group g");
     source.ok("access deny * write t --host 192.0.2.1");
-    let denied = as_user(&source, "ann", "first-password").run(format!("backup create {backup}"));
+    let denied = as_user(&source, "ann", "first-password").run(format!("backup create {backup} --topic t"));
     assert!(denied.code != 0 && denied.stderr.contains("--no-users"), "{denied:?}");
     wait::until("the audit topic exists", || wait::contains(source.ok("topic list"), "__audit"));
     source.ok(format!("backup create {backup}"));

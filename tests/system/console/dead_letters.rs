@@ -32,8 +32,13 @@ fn preview_of(client: &Client, query: &str) -> Response {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_needs_the_permissions_of_a_redrive_and_is_audited() {
     let cluster = with_dead_letters();
-    let permissions =
-        ["alter-configs --group jobs", "read tasks", "write tasks", "read failed", "write failed"];
+    let permissions = [
+        "alter-configs --group jobs",
+        "read tasks",
+        "create,read,write jobs.redriven",
+        "read failed",
+        "write failed",
+    ];
     // Each user lacks the permission with its number, so the last one has all.
     for user in 0..=permissions.len() {
         create_user(&cluster, &format!("user{user}"));
@@ -51,7 +56,7 @@ async fn a_retry_needs_the_permissions_of_a_redrive_and_is_audited() {
             assert_eq!(apply(&session, preview).status, 403, "without {permission}");
         }
     }
-    assert_eq!(cluster.ok("consume tasks -e"), "a\nb\nc\n");
+    assert_eq!(cluster.json("queue describe jobs")["lag"], 0);
 
     apply(&allowed, &previews[0]).assert(200, "Retried 1 dead letter");
     wait::until("the retry is in the audit log", || {
@@ -73,13 +78,13 @@ fn a_forged_letter_is_retried_only_on_request_and_only_once() {
     let retry = |query| apply(&admin, &preview_of(&admin, query));
     retry("partition=0&offset=4").assert(200, "Skipped: 1 dead letter without a matching record");
     retry("").assert(200, "Skipped: 2 dead letters without a matching record");
-    assert_eq!(cluster.ok("consume tasks -e -f %v"), "abcabc");
+    assert_eq!(cluster.ok("consume jobs.redriven -e -f %v"), "abc");
     admin.get("/ui/queue/dead-letters?id=jobs").assert(200, "Include unverified letters");
 
     cluster.fails("queue redrive jobs --letter 0@4", 4);
     assert_eq!(cluster.json("queue redrive jobs --letter 0@4 --unverified")["records"], 1);
     retry("unverified=1").assert(200, "Retried 1 dead letter");
-    assert_eq!(cluster.ok("consume tasks -e -f %v"), "abcabcyx");
+    assert_eq!(cluster.ok("consume jobs.redriven -e -f %v"), "abcyx");
 }
 
 #[test]
@@ -87,16 +92,17 @@ fn retries_are_remembered_and_continue_after_a_failover() {
     let mut cluster = with_dead_letters();
     create_user(&cluster, "admin --admin");
     assert_eq!(cluster.json("queue redrive jobs --letter 0@2")["records"], 1);
-    let leader = cluster.leader("tasks", 0);
+    let leader = cluster.leader("jobs.redriven", 0);
     let admin = Client::session(&cluster.brokers[(leader + 1) % 3], "admin");
     let preview = preview_of(&admin, "partition=0&offset=1");
     cluster.brokers[leader].kill().unwrap();
     assert_eq!(apply(&admin, &preview).status, 200);
     assert_eq!(apply(&admin, &preview_of(&admin, "")).status, 200);
     // The write that met the failover may have been repeated.
-    let values =
-        wait::until("the records are readable", || Ok(cluster.run("consume tasks -e -f %v").success()?));
-    assert!(["abccba", "abccbba"].contains(&values.as_str()), "{values}");
+    let values = wait::until("the records are readable", || {
+        Ok(cluster.run("consume jobs.redriven -e -f %v").success()?)
+    });
+    assert!(["cba", "cbba"].contains(&values.as_str()), "{values}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 
 mod dead_letter_expiry;
 mod moved_partition;
+mod retention;
 mod scattered_reads;
 mod slow_leader;
 

@@ -18,7 +18,7 @@ async fn lag_does_not_count_the_offsets_that_a_recovery_skips() {
     wait::until("the partition is recovered", || Ok(cluster.run(recover).success()?));
     cluster.wait_until_healthy();
     cluster.ok(format!("group seek readers --topic {TOPIC} --to start --execute"));
-    cluster.ok(format!("queue create jobs --topic {TOPIC}"));
+    cluster.ok(format!("queue create jobs --topic {TOPIC} --drop-failed"));
     assert_lag(&cluster, 30);
     cluster.input(lines(30..60)).ok(["produce", TOPIC]);
     assert_lag(&cluster, 60);

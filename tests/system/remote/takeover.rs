@@ -90,7 +90,7 @@ fn topics_of_one_name_and_topics_without_a_file_are_recovered_by_id() {
     assert_stderr(&new, &format!("remote recover {first} --force --yes"), 1, "--as");
     new.ok(format!("remote recover {first} --as first -c retention.ms=-1 --force --yes"));
     assert_eq!(new.ok("consume first -e"), lines(0..5));
-    assert_eq!(new.ok("consume first -o -5 -e"), "");
+    assert_eq!(new.ok("consume first -o -5 -e"), lines(0..5));
 
     let stored = files(&site.path(&format!("store/topics/{second}")));
     fs::write(stored.iter().find(|path| path.extension().is_some_and(|it| it == "json")).unwrap(), "{")

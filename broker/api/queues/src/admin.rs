@@ -19,6 +19,8 @@ use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
 use super::owner::{PARKED_OWNER, keep_blocked, sets_destination};
 use crate::QueueContext;
+use crate::forward::is_standby;
+use crate::topic_needs::check_topics;
 
 /// A new definition, on the basis of the revision in it.
 struct Change<'a> {
@@ -28,6 +30,8 @@ struct Change<'a> {
     start: Option<&'a v1::QueuePosition>,
     /// Whether the caller needs the permissions of an owner.
     is_checked: bool,
+    /// Whether it reproduces a queue of a backup or another cluster.
+    is_copy: bool,
     validate_only: bool,
     /// For the audit trail.
     what: String,
@@ -107,7 +111,9 @@ impl QueueContext {
             self.check_new_target(name, &definition, None).await?;
             let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
             let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
-            let change = Change { name, definition, added, start, is_checked: true, validate_only, what };
+            let is_copy = request.is_copy;
+            let change =
+                Change { name, definition, added, start, is_checked: true, is_copy, validate_only, what };
             self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
         })
     }
@@ -154,7 +160,9 @@ impl QueueContext {
                 self.check_new_target(name, &definition, target.as_deref()).await?;
                 let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
                 let validate_only = request.validate_only;
-                let change = Change { name, definition, added, start: None, is_checked, validate_only, what };
+                let is_copy = is_standby(&before);
+                let change =
+                    Change { name, definition, added, start: None, is_checked, is_copy, validate_only, what };
                 if let Some(queue) = self.configure(change).await? {
                     if !validate_only {
                         self.unmark_inputs(name, &before, &|topic| removed.contains(topic)).await?;
@@ -201,6 +209,7 @@ impl QueueContext {
                     added,
                     start: None,
                     is_checked: false,
+                    is_copy: false,
                     validate_only: false,
                     what,
                 };
@@ -275,10 +284,24 @@ impl QueueContext {
                 .invalid(key, "this setting cannot be changed: create another queue")
                 .into());
         }
-        if change.is_checked {
-            self.check_caller(&definition, rules.dead_letter_topic != before.dead_letter_topic).await?;
+        let has_new_target = rules.dead_letter_topic != before.dead_letter_topic;
+        if has_new_target
+            && !definition.settings.contains_key(keys::DEAD_LETTER_TOPIC)
+            && definition.keeps_jobs(name)
+            && !change.is_copy
+        {
+            let why = "without it, the queue would drop failed jobs: pass --drop-failed, or set it to an empty value";
+            return Err(definition.invalid(keys::DEAD_LETTER_TOPIC, why).into());
         }
+        if change.is_checked {
+            self.check_caller(name, &definition, has_new_target).await?;
+        }
+
+        let mut new_topics = added.clone();
+        new_topics
+            .extend(self.api.views().topic_by_name(&rules.dead_letter_topic).filter(|_| has_new_target));
         self.check_forwarding(name, &definition, &added)?;
+        check_topics(name, &definition, &new_topics, change.is_copy)?;
         let positions = self.start_positions(name, &definition, &added, change.start).await?;
         if change.validate_only {
             return Ok(Some(self.shown_queue(name, &definition)));
@@ -312,8 +335,13 @@ impl QueueContext {
     }
 
     /// A change affects which records go where, so its caller must be allowed to read them and to write them there.
-    async fn check_caller(&self, definition: &Definition, has_new_target: bool) -> Result<(), Refusal> {
-        self.check_reader(definition.topics.iter())?;
+    async fn check_caller(
+        &self,
+        name: &str,
+        definition: &Definition,
+        has_new_target: bool,
+    ) -> Result<(), Refusal> {
+        self.check_reader(name, definition)?;
         let target = &definition.rules.dead_letter_topic;
         if target.is_empty() {
             return Ok(());
@@ -321,9 +349,6 @@ impl QueueContext {
         let writer = self.api.needing(Needs::Topic(Operation::Write));
         match writer.wait_for_topics(&[topic_ref(target)], PATIENCE).await.remove(0) {
             Err(Refusal::UnknownTopic { .. }) if !has_new_target => Ok(()),
-            Ok(topic) if has_new_target && topic.config.validation.is_enabled() => {
-                Err(definition.invalid(keys::DEAD_LETTER_TOPIC, super::dead_letter_validation::CONFLICT))
-            }
             found => found.map(drop),
         }
     }

@@ -19,7 +19,7 @@ use crate::QueueContext;
 
 /// Everything that a ready leader had at the offsets from the one that was read up to `to`. Only that proves a record's absence.
 #[derive(Debug, Default)]
-pub(super) struct Chunk {
+pub(crate) struct Chunk {
     pub to: i64,
     /// The log starts at `to`, or its topic is deleted.
     pub removed: bool,

@@ -107,16 +107,16 @@ fn pending_offsets(position: (Partition, i64), logs: &Logs) -> Option<Range<i64>
 }
 
 impl QueueContext {
-    /// Where a redrive would continue in each partition, and its whole progress; `None` if there is no dead letter topic that
+    /// The first pending letter of each partition, and the whole progress; `None` if there is no dead letter topic that
     /// the caller may describe.
-    pub(super) fn redrive_positions(&self, status: &Status) -> Option<(Vec<(Partition, i64)>, Progress)> {
+    pub(crate) fn redrive_positions(&self, status: &Status) -> Option<(Vec<(Partition, i64)>, Progress)> {
         let name = &status.definition.rules.dead_letter_topic;
         let id = self.api.topic_id(name).filter(|_| self.api.may(Right::topic(Operation::Describe, name)))?;
         let topic = self.api.views().topic_by_id(id)?;
         let annotation = status.definition.annotations.get(PROGRESS_ANNOTATION).map_or("", String::as_str);
         let progress = Progress::parse(progress_id(&topic_id_bytes(id)), annotation);
         let partitions = partitions_of(&[topic]).into_iter();
-        let positions = partitions.map(|it| (it, progress.position(it.number))).collect();
+        let positions = partitions.map(|it| (it, progress.first_pending(it.number))).collect();
         Some((positions, progress))
     }
 
@@ -156,7 +156,7 @@ impl QueueContext {
     }
 
     /// `None` if the number is unknown. It is an upper bound while some of the topic has not been read.
-    pub(super) fn dead_letters(&self, status: &Status, logs: &Logs) -> Option<u64> {
+    pub(crate) fn dead_letters(&self, status: &Status, logs: &Logs) -> Option<u64> {
         let (positions, progress) = self.redrive_positions(status)?;
         let mut records = 0;
         let mut own = 0;

@@ -14,7 +14,12 @@ impl QueueContext {
     fn dead_letter_retention(&self, status: &Status) -> Option<(Option<i64>, Option<u64>)> {
         let topic =
             self.api.views().topic_by_id(self.api.topic_id(&status.definition.rules.dead_letter_topic)?)?;
-        topic.config.deletes.then_some((topic.config.retention_ms, topic.config.retention_bytes))
+        let is_held =
+            status.definition.keeps_jobs(&status.name) && topic.config.yields_to_queues(&topic.name);
+        topic
+            .config
+            .deletes
+            .then_some((topic.config.retention_ms.filter(|_| !is_held), topic.config.retention_bytes))
     }
 
     /// The time from which retention may delete the oldest letter that waits.
@@ -31,8 +36,9 @@ impl QueueContext {
         let (positions, progress) = self.redrive_positions(status)?;
         let mut expired = 0;
         let mut known = 0;
-        for (partition, from) in positions {
-            let to = logs.get(&(partition, from))?.log_start.max(from);
+        for (partition, first) in positions {
+            let from = progress.position(partition.number);
+            let to = logs.get(&(partition, first))?.log_start.max(from);
             let handled = progress.retried.range((partition.number, from)..(partition.number, to)).count();
             expired += to.abs_diff(from) - handled as u64;
             known += self.memory.letters.count(&status.name, partition, &(from..to), &progress).0;

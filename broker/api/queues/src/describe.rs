@@ -16,6 +16,7 @@ use caudal_proto::v1::list_offsets_item::At;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::delays::subscription_finding;
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
 use super::owner::push_host;
@@ -23,7 +24,7 @@ use super::positions::{end_of, partitions_of};
 use crate::QueueContext;
 
 /// The offsets of the partitions whose leaders have responded, by partition and the offset from which a queue has yet to read.
-pub(super) type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
+pub(crate) type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
 
 impl QueueContext {
     /// The definition of a queue.
@@ -56,6 +57,8 @@ impl QueueContext {
                 findings(&status, &description, &logs, |topic| self.api.topic_id(topic).is_some());
             // These follow the other problems, and precede "No lag."
             let mut unnoticed = self.compaction_findings(&status);
+            unnoticed
+                .extend(description.queue.as_ref().and_then(|queue| subscription_finding(&status, queue)));
             unnoticed.extend(self.expiry_findings(&status, &description));
             unnoticed.extend(self.unmatched_filter(&status, &logs).await);
             let problems = description.findings.iter().take_while(|finding| finding.is_problem).count();
@@ -74,29 +77,10 @@ impl QueueContext {
     ) -> Boxed<'_, Result<v1::ListQueuesResponse, Failed>> {
         Box::pin(async move {
             let _turn = self.api.turn_to_describe().await;
-            let mut listing = JoinSet::new();
-            for home in coordinator_partitions(self.api.views()) {
-                let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
-                listing.spawn(async move {
-                    (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await)
-                });
-            }
-            if listing.is_empty() {
+            if coordinator_partitions(self.api.views()).is_empty() {
                 return Err(Refusal::LeaderNotReady.into());
             }
-            let (mut statuses, mut errors) = (Vec::new(), Vec::new());
-            for (home, listed) in listing.join_all().await {
-                match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
-                    Ok(listed) => statuses.extend(listed.statuses),
-                    Err(error) => {
-                        let message = format!(
-                            "the queues of __groups:{} are missing: {}",
-                            home.partition, error.message
-                        );
-                        errors.push(v1::PartitionError { message, ..error });
-                    }
-                }
-            }
+            let (statuses, errors) = self.all_statuses().await;
             let queues = self.summaries(statuses, request.with_lag).await;
             let mut response = v1::ListQueuesResponse { queues, errors };
             self.add_delays(&mut response);
@@ -104,16 +88,46 @@ impl QueueContext {
         })
     }
 
+    /// All queues, whatever the caller may see, and an error for each coordinator that did not respond.
+    pub(crate) async fn all_statuses(&self) -> (Vec<Status>, Vec<v1::PartitionError>) {
+        let mut listing = JoinSet::new();
+        for home in coordinator_partitions(self.api.views()) {
+            let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
+            listing
+                .spawn(async move { (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await) });
+        }
+
+        let (mut statuses, mut errors) = (Vec::new(), Vec::new());
+        for (home, listed) in listing.join_all().await {
+            match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
+                Ok(listed) => statuses.extend(listed.statuses),
+                Err(error) => {
+                    let message =
+                        format!("the queues of __groups:{} are missing: {}", home.partition, error.message);
+                    errors.push(v1::PartitionError { message, ..error });
+                }
+            }
+        }
+        (statuses, errors)
+    }
+
     /// The queues that this broker coordinates and the caller may describe.
     pub fn local_queues(&self, with_lag: bool) -> Boxed<'_, Vec<v1::QueueDescription>> {
-        Box::pin(async move {
-            let (context, mut statuses) = (self.for_queues(), Vec::new());
-            for home in self.local_homes() {
-                let listed = context.coordinate_here(Request::new("", Action::List(home))).await;
-                statuses.extend(listed.into_iter().flat_map(|listed| listed.statuses));
+        Box::pin(async move { self.summaries(self.local_statuses().await.0, with_lag).await })
+    }
+
+    /// The queues that this broker coordinates, and whether all its coordinators have responded.
+    pub(crate) async fn local_statuses(&self) -> (Vec<Status>, bool) {
+        let context = self.for_queues();
+        let mut statuses = Vec::new();
+        let mut is_complete = true;
+        for home in self.local_homes() {
+            match context.coordinate_here(Request::new("", Action::List(home))).await {
+                Ok(listed) => statuses.extend(listed.statuses),
+                Err(_) => is_complete = false,
             }
-            self.summaries(statuses, with_lag).await
-        })
+        }
+        (statuses, is_complete)
     }
 
     /// The coordinator partitions that this broker leads.
@@ -130,10 +144,7 @@ impl QueueContext {
     }
 
     pub(super) fn shown_queue(&self, name: &str, definition: &Definition) -> v1::Queue {
-        let topics = definition
-            .topics
-            .iter()
-            .filter(|topic| self.api.may(Right::topic(Operation::Describe, &topic.name)));
+        let topics = definition.topics.iter().filter(|topic| self.may_see(name, &topic.name));
         let topics = topics.map(|topic| v1::QueueTopic {
             topic_id: topic_id_bytes(topic.id.into()),
             topic: topic.name.clone(),
@@ -153,7 +164,11 @@ impl QueueContext {
         }
     }
 
-    async fn summaries(&self, mut statuses: Vec<Status>, with_lag: bool) -> Vec<v1::QueueDescription> {
+    pub(crate) async fn summaries(
+        &self,
+        mut statuses: Vec<Status>,
+        with_lag: bool,
+    ) -> Vec<v1::QueueDescription> {
         statuses.retain(|status| self.api.may(Right::group(Operation::Describe, &status.name)));
         statuses.sort_by(|one, other| one.name.cmp(&other.name));
         let logs = if with_lag { self.logs_of(&statuses).await } else { Logs::new() };
@@ -163,7 +178,7 @@ impl QueueContext {
     }
 
     /// Also reads the dead letters that [`QueueContext::dead_letters`] counts.
-    async fn logs_of(&self, statuses: &[Status]) -> Logs {
+    pub(crate) async fn logs_of(&self, statuses: &[Status]) -> Logs {
         let mut all = BTreeSet::new();
         for status in statuses {
             let next: BTreeMap<_, _> =
@@ -187,13 +202,16 @@ impl QueueContext {
         let known: BTreeMap<_, _> = status.partitions.iter().map(|it| (it.position.partition, it)).collect();
         let mut partitions = Vec::new();
         let mut topics = self.live_topics(&status.definition);
-        topics.retain(|topic| self.api.may(Right::topic(Operation::Describe, &topic.name)));
+        topics.retain(|topic| self.may_see(&status.name, &topic.name));
+        let mut uncounted = 0;
         for (topic, id) in topics.iter().flat_map(|topic| topic.placements().map(move |(id, _)| (topic, id)))
         {
             let unread = Progress::unread(id.into());
             let progress = known.get(&id.into()).copied().unwrap_or(&unread);
             let log = logs.get(&(id.into(), progress.next));
             let finished = progress.position.finished.iter();
+            let (removed_open, removed_unread) = log.map_or((0, 0), |log| progress.removed(log.log_start));
+            uncounted += (removed_open + removed_unread).unsigned_abs();
             partitions.push(v1::QueuePartition {
                 topic_id: topic_id_bytes(id.topic),
                 topic: topic.name.to_string(),
@@ -201,8 +219,9 @@ impl QueueContext {
                 start_offset: progress.position.offset,
                 next_offset: progress.next,
                 end_offset: log.map(|log| end_of(&status.definition, log)),
-                lag: log
-                    .map(|log| progress.lag(log.log_start..end_of(&status.definition, log), &log.sparse())),
+                lag: log.map(|log| {
+                    progress.lag(log.log_start..end_of(&status.definition, log), &log.sparse()) - removed_open
+                }),
                 finished: finished
                     .map(|it| v1::OffsetSpan { first_offset: it.first, last_offset: it.last })
                     .collect(),
@@ -224,7 +243,7 @@ impl QueueContext {
                 expired,
                 dead_lettered,
                 dropped,
-                removed,
+                removed: removed.saturating_add(uncounted),
             }),
             partitions,
             receivers: status.holders.iter().cloned().map(holder).collect(),

@@ -5,6 +5,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Counts, Partition, Status};
 use caudal_display::counted::counted;
 use caudal_display::escape::shell_word;
+use caudal_proto::queue::ALLOW_COMPACTED;
 use caudal_proto::v1;
 
 use super::describe::Logs;
@@ -21,8 +22,8 @@ fn finding(kind: &str, is_problem: bool, message: String) -> v1::QueueFinding {
 
 pub(super) fn recreated(subject: &str) -> String {
     format!(
-        "{subject} was deleted and created again, and the queue does not read the new topic. Add it with \
-         `caudal queue alter --add-topic`, or delete the queue."
+        "{subject} was deleted and created again, and the queue does not read the new topic yet. If this lasts, add it \
+         with `caudal queue alter --add-topic`, which needs --allow-compacted for a compacted topic, or delete the queue."
     )
 }
 
@@ -91,7 +92,7 @@ pub(super) fn findings(
         findings.extend((!is_waiting).then(|| activity(status, description.lag)));
         findings.extend(oldest_record(status).filter(|_| sees_all));
     }
-    findings.extend(counts(status));
+    findings.extend(counts(status, description.totals.unwrap_or_default().removed));
     if !status.inexact.is_empty() {
         let message = format!(
             "Some finished records may count as unfinished, because {}. A backup or snapshot that is taken now may deliver \
@@ -123,7 +124,8 @@ impl QueueContext {
                      topic with cleanup.policy=delete.",
                     topic.name
                 );
-                findings.push(finding("topic_compacted", true, message));
+                let is_allowed = status.definition.annotations.contains_key(ALLOW_COMPACTED);
+                findings.push(finding("topic_compacted", !is_allowed, message));
             }
         }
         findings
@@ -174,12 +176,12 @@ fn oldest_record(status: &Status) -> Option<v1::QueueFinding> {
     }
     let is_poison = oldest.deliveries >= POISON_DELIVERIES && status.definition.rules.attempts == 0;
     if is_poison {
-        message += " It is retried without limit: fix the worker, or set a dead letter topic.";
+        message += " It is retried without limit: fix the worker, or set --max-attempts.";
     }
     Some(finding("oldest_record", is_poison, message))
 }
 
-fn counts(status: &Status) -> impl Iterator<Item = v1::QueueFinding> {
+fn counts(status: &Status, removed: u64) -> impl Iterator<Item = v1::QueueFinding> {
     let all = [
         (
             "parked_keys",
@@ -195,9 +197,9 @@ fn counts(status: &Status) -> impl Iterator<Item = v1::QueueFinding> {
         ),
         (
             "removed",
-            status.totals.removed,
+            removed,
             "Offsets deleted from the topics before they were finished",
-            " Queues do not hold back retention or compaction.",
+            " A trim, compaction, or a limit that is set on the topic or in the brokers' [topic] section does not wait for queues.",
         ),
     ];
     let all = all.into_iter().filter(|(_, count, ..)| *count > 0);

@@ -12,7 +12,6 @@ mod context;
 mod coordinator;
 mod dead_letter_count;
 mod dead_letter_expiry;
-mod dead_letter_validation;
 mod dead_letters;
 mod delays;
 mod describe;
@@ -25,6 +24,7 @@ mod idle_partitions;
 mod input_marks;
 mod lifecycle;
 mod limits;
+mod own_topics;
 mod owner;
 mod pages;
 mod positions;
@@ -38,13 +38,14 @@ mod services;
 mod settle;
 mod shared_reads;
 mod skipped;
+mod topic_needs;
 mod unmatched_filter;
 
 use std::collections::BTreeMap;
 
 use caudal_broker_queues::Definition;
 pub use caudal_broker_queues::Selection;
-pub use caudal_broker_queues::settings::keys;
+pub use caudal_broker_queues::settings::{PUBSUB_SNAPSHOT_SUFFIX, keys};
 use caudal_proto::v1;
 
 pub use self::context::QueueContext;

@@ -14,11 +14,12 @@ use caudal_proto::v1::{self, Reason};
 use crate::delays::Plan;
 use crate::forward::{Abandoned, is_standby};
 use crate::limits::PATIENCE;
+use crate::own_topics::needs_dead_letter_topic;
 use crate::positions::END;
 use crate::{QueueContext, setting};
 
 /// The annotation of a topic that was created for the queue that it names. No other topic is deleted with a queue.
-const INTERNAL_TO: &str = "caudal.queue";
+pub(crate) const INTERNAL_TO: &str = "caudal.queue";
 
 /// The topics in which a queue keeps delayed records, each with the queue that reads it.
 fn internal_topics(queue: &v1::Queue) -> Vec<(String, String)> {
@@ -56,19 +57,15 @@ impl QueueContext {
                 let context = self.clone();
                 let work = async move { Ok((None, Box::pin(context.create_with_delays(request)).await)) };
                 self.api.audited(work).await??
+            } else if needs_dead_letter_topic(&request) {
+                let context = self.clone();
+                let work =
+                    async move { Ok((None, Box::pin(context.create_with_dead_letters(request)).await)) };
+                self.api.audited(work).await??
             } else {
                 self.create_one_queue(request).await?
             };
 
-            for topic in queue.topics.iter().filter_map(|it| self.api.views().topic_by_name(&it.topic)) {
-                if topic.config.compacts {
-                    queue.warnings.push(format!(
-                        "topic {} is compacted, so a job can be removed before it runs if a later one has the same key; use a \
-                         topic with cleanup.policy=delete if every job matters",
-                        topic.name
-                    ));
-                }
-            }
             if !has_offsets {
                 let warning = self.abandoned_warning(&queue);
                 queue.warnings.extend(warning);
@@ -105,12 +102,24 @@ impl QueueContext {
         }
 
         let mut created = Vec::new();
-        match self.create_parts(&plan, &mut created).await {
-            Ok(queue) => Ok(v1::Queue { created_topics: created, warnings, ..queue }),
+        let result = self.create_parts(&plan, &mut created).await;
+        self.finish_creation(&plan.preview.name, created, result.map(|queue| v1::Queue { warnings, ..queue }))
+            .await
+    }
+
+    /// Reports the topics that were created for a queue, or removes them if the queue was rejected.
+    pub(crate) async fn finish_creation(
+        &self,
+        name: &str,
+        created: Vec<String>,
+        result: Result<v1::Queue, Failed>,
+    ) -> Result<v1::Queue, Failed> {
+        match result {
+            Ok(queue) => Ok(v1::Queue { created_topics: created, ..queue }),
             Err(failed) => {
-                if let Err(left) = self.remove_unused(&plan.preview.name, created).await {
+                if let Err(left) = self.remove_unused(name, created).await {
                     let message = left.error().message;
-                    tracing::warn!(queue = ?plan.preview.name, "cannot remove the topics of a rejected queue: {message}");
+                    tracing::warn!(queue = ?name, "cannot remove the topics of a rejected queue: {message}");
                 }
                 Err(failed)
             }
@@ -131,7 +140,7 @@ impl QueueContext {
     }
 
     /// Adds the names of the new topics to `created`, even if others fail.
-    async fn create_missing(
+    pub(crate) async fn create_missing(
         &self,
         topics: &[v1::NewTopic],
         validate_only: bool,

@@ -182,3 +182,17 @@ pub(super) const WAITING_JOB_BYTES: usize = 1024;
 /// The search for these jobs stops after this many bytes of records, or this many ms.
 pub(super) const WAITING_SCAN_BYTES: u64 = 64 * 1024 * 1024;
 pub(super) const WAITING_SCAN_MS: u64 = 5_000;
+
+/// How often a broker asks whether queues need the expired records of its partitions.
+pub(crate) const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The held records of a topic on one broker up to which the topic accepts writes although the disk is nearly full. A few old
+/// jobs are not the cause of that.
+pub(crate) const HELD_BYTES_TOLERATED: u64 = 16 * 1024 * 1024;
+
+/// How often a coordinator looks for recreated topics, if the catalog has changed.
+pub(crate) const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The longest time for which a record is postponed at once. The queue clock stands still during an outage, so the record's
+/// delivery time is compared with the wall clock again after this.
+pub(crate) const POSTPONE_MS_MAX: i64 = 10 * 60_000;

@@ -99,7 +99,7 @@ impl QueueContext {
         }
         let forwards = definition.forward_to().is_some();
         let reads = |owner: &QueueContext| {
-            definition.topics.iter().all(|topic| owner.api.may(Right::topic(Operation::Read, &topic.name)))
+            owner.may_read_all(name, definition)
                 && (!(pushes || forwards) || owner.api.may(Right::group(Operation::Read, name)))
         };
         let user = self.owner_name(&definition.owner);

@@ -13,6 +13,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::settings::Start;
 use caudal_broker_queues::{Action, Definition, Partition, Position, Seek, Span};
 use caudal_broker_state::Topic;
+use caudal_proto::queue::redriven_topic;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::queue_position::To;
 use caudal_proto::v1::{self, SeekAnchor};
@@ -55,7 +56,7 @@ impl QueueContext {
                 let status = self.status(name, false).await?;
                 let definition = &status.definition;
                 if !matches!(&to, To::Offsets(named) if !named.offsets.is_empty()) {
-                    self.check_reader(definition.topics.iter())?;
+                    self.check_reader(name, definition)?;
                 }
                 let mut topics = self.live_topics(definition);
                 if topics.len()
@@ -71,6 +72,9 @@ impl QueueContext {
                     To::Anchor(_) | To::TimestampMs(_) => definition.topic_of_copies(name),
                 };
                 topics.retain(|topic| Some(topic.id.into()) != copies);
+                if matches!(to, To::TimestampMs(_)) || to == To::Anchor(SeekAnchor::Start.into()) {
+                    topics.retain(|topic| !self.is_redriven_topic(name, &topic.name));
+                }
                 let positions = self.positions(definition, &topics, &to, false).await?;
                 let before: BTreeMap<_, _> =
                     status.partitions.iter().map(|it| (it.position.partition, it.position.offset)).collect();
@@ -117,8 +121,12 @@ impl QueueContext {
             _ => definition.waiting_topic(name),
         };
         let old = old.filter(|_| !matches!(to, To::Offsets(_)));
-        let (copies, inputs): (Vec<_>, Vec<_>) =
-            topics.iter().cloned().partition(|topic| Some(topic.id.into()) == old);
+        // So are those in its topic for redrives, which it gets before the first one.
+        let redriven = redriven_topic(definition.timer_of(name).unwrap_or(name));
+        let is_old = |topic: &Arc<Topic>| {
+            Some(topic.id.into()) == old || (definition.revision != 0 && *topic.name == redriven)
+        };
+        let (copies, inputs): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(is_old);
         let mut positions = self.positions(definition, &inputs, to, true).await?;
         positions
             .extend(self.positions(definition, &copies, &To::Anchor(SeekAnchor::End.into()), true).await?);
@@ -126,7 +134,7 @@ impl QueueContext {
     }
 
     /// With `all`, partitions that `to` does not name get their log start.
-    async fn positions(
+    pub(super) async fn positions(
         &self,
         definition: &Definition,
         topics: &[Arc<Topic>],

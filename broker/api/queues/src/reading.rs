@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::chunks::{Chunk, Read};
+use super::early_records::Timing;
 use super::limits::{READ_GAP_BYTES, READING_MS_MAX, UNREADABLE_MS};
 use crate::QueueContext;
 
@@ -47,6 +48,8 @@ pub(crate) struct Reading {
     pub found: Vec<v1::LeasedSpan>,
     /// `Gone` for deleted records, and `Reject` for malformed ones.
     pub missing: Vec<(Span, Outcome)>,
+    /// The records whose delivery time has not come, each with the ms for which it is postponed.
+    pub early: Vec<(i64, u32)>,
     pub unread: VecDeque<Leased>,
     pub error: Option<String>,
 }
@@ -92,7 +95,7 @@ impl Reading {
         }
     }
 
-    fn take(&mut self, chunk: &Chunk) {
+    fn take(&mut self, chunk: &Chunk, timing: Option<Timing<'_>>) {
         while let Some(batch) = self.unread.front().and_then(|next| chunk.batches(next.span.first).first()) {
             self.miss_below(batch.first, Outcome::Gone);
             let Some(records) = &batch.records else {
@@ -101,10 +104,29 @@ impl Reading {
             };
             let mut ranges = Vec::new();
             while let Some(leased) = self.take_below(batch.last + 1) {
-                ranges.push(leased.span.first..=leased.span.last);
-                self.note(leased, records.offsets(leased.span.first..=leased.span.last));
+                let early =
+                    timing.map(|it| it.early_records(self.partition, chunk, leased.span)).unwrap_or_default();
+                let is_ordered = timing.is_some_and(|it| it.is_ordered());
+
+                // The early records divide the span.
+                let mut first = leased.span.first;
+                for next_early in early.into_iter().map(Some).chain([None]) {
+                    let last = next_early.map_or(leased.span.last, |(offset, _)| offset - 1);
+                    let span = Span { first, last };
+                    if first <= last && is_ordered && !self.early.is_empty() {
+                        // One of these may have the key of an early record. The next lease has the others.
+                        self.missing.push((span, Outcome::Return));
+                    } else if first <= last {
+                        ranges.push(first..=last);
+                        self.note(Leased { span, ..leased }, records.offsets(first..=last));
+                    }
+                    self.early.extend(next_early);
+                    first = last + 2;
+                }
             }
-            self.batches.extend(records.select(&ranges));
+            if !ranges.is_empty() {
+                self.batches.extend(records.select(&ranges));
+            }
         }
         self.miss_below(chunk.to, Outcome::Gone);
     }
@@ -136,12 +158,14 @@ impl Reading {
 }
 
 impl QueueContext {
-    /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail.
+    /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail. With `timing`,
+    /// early records are left out.
     pub(crate) async fn read_leased(
         &self,
         rules: &Rules,
         leased: &[Leased],
         patience_ms: Option<u64>,
+        timing: Option<Timing<'_>>,
     ) -> Vec<Reading> {
         let reading = |spans: &[Leased]| Reading {
             partition: spans[0].partition,
@@ -167,7 +191,7 @@ impl QueueContext {
                 (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.now().mono_ms);
             for (reading, found) in readings.into_iter().zip(found) {
                 match found {
-                    Ok(Some(chunk)) => reading.take(&chunk),
+                    Ok(Some(chunk)) => reading.take(&chunk, timing),
                     Ok(None) if has_progress => {}
                     failed => {
                         let behind = || "the partition's leader does not show the record yet".to_owned();
@@ -196,7 +220,7 @@ mod tests {
         let compacted = whole.retain(|record| [1, 2, 4, 5, 7].contains(&record.offset)).unwrap();
         let leased = |(first, last)| Leased { span: Span { first, last }, ..Leased::default() };
         let mut reading = Reading { unread: [(0, 4), (6, 9)].map(leased).into(), ..Reading::default() };
-        reading.take(&Chunk::index(&compacted, 1000));
+        reading.take(&Chunk::index(&compacted, 1000), None);
         assert_eq!(reading.records().map(|record| record.offset).collect::<Vec<_>>(), [1, 2, 4, 7]);
         let found: Vec<_> = reading.found.iter().map(|span| (span.first_offset, span.last_offset)).collect();
         assert_eq!(found, [(1, 2), (4, 4), (7, 7)]);

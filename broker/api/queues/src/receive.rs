@@ -11,8 +11,7 @@ use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
-    Action, Definition, Exchange, Lease, Outcome, Partition, Request, Response, Rules, Settlement, Span,
-    Topic,
+    Action, Definition, Exchange, Lease, Outcome, Partition, Request, Response, Settlement, Span,
 };
 use caudal_broker_state::Quota;
 use caudal_proto::timer::due_topic;
@@ -69,8 +68,7 @@ impl QueueContext {
             let definitions = &self.memory.definitions;
             // Only the current definition may lead to a rejection.
             let is_readable = |it: &Arc<Definition>| {
-                it.topics.iter().all(|it| self.api.may(Right::topic(Operation::Read, &it.name)))
-                    && check_receiver(it, &request.receiver).is_ok()
+                self.may_read_all(name, it) && check_receiver(it, &request.receiver).is_ok()
             };
             let mut definition = match definitions.get(name).filter(is_readable) {
                 Some(known) => known,
@@ -109,14 +107,7 @@ impl QueueContext {
         })
     }
 
-    pub(crate) fn check_reader<'a>(
-        &self,
-        mut topics: impl Iterator<Item = &'a Topic>,
-    ) -> Result<(), Refusal> {
-        topics.try_for_each(|topic| self.check_read(topic.id.into(), &topic.name))
-    }
-
-    pub(super) fn check_read(&self, id: TopicId, name: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_read(&self, id: TopicId, name: &str) -> Result<(), Refusal> {
         let checked = self.api.check(Right::topic(Operation::Read, name));
         checked.map(drop).map_err(|refusal| self.api.without_hidden_name(refusal, id, name))
     }
@@ -150,7 +141,7 @@ impl QueueContext {
             duration_ms: or(request.lease_ms, definition.rules.lease_ms),
             outstanding_records: request.max_outstanding_records,
             outstanding_bytes: request.max_outstanding_bytes,
-            partitions: self.wanted_partitions(&request.partitions, definition)?,
+            partitions: self.wanted_partitions(&request.queue, &request.partitions, definition)?,
             wait_ms: if excluded.is_empty() { wait_ms } else { wait_ms.min(UNREADABLE_MS) },
             excluded,
         })
@@ -159,18 +150,19 @@ impl QueueContext {
     /// Checks the permissions on their topics. Topics that the queue does not read are ignored.
     fn wanted_partitions(
         &self,
+        queue: &str,
         named: &[v1::TopicPartitions],
         definition: &Definition,
     ) -> Result<Vec<Partition>, Refusal> {
         if named.is_empty() {
-            return self.check_reader(definition.topics.iter()).map(|()| Vec::new());
+            return self.check_reader(queue, definition).map(|()| Vec::new());
         }
         // No topic has this partition. It keeps the list from being empty, which would mean all.
         let mut partitions = vec![Partition::default()];
         for named in named {
             let id = TopicId::from_slice(&named.topic_id).or_else(|| self.api.topic_id(&named.topic));
             let Some(topic) = id.and_then(|id| definition.topic(id.into())) else { continue };
-            self.check_read(topic.id.into(), &topic.name)?;
+            self.check_reader_of(queue, definition, topic)?;
             partitions.extend(named.partitions.iter().map(|&number| Partition { topic: topic.id, number }));
         }
         partitions.sort_unstable();
@@ -181,7 +173,7 @@ impl QueueContext {
     async fn read_lease(
         &self,
         queue: &str,
-        rules: &Rules,
+        definition: &Definition,
         leased: &Response,
         lease_ms: u32,
     ) -> Result<Vec<Reading>, Failed> {
@@ -198,8 +190,10 @@ impl QueueContext {
                     .topic_by_id(spans[0].partition.topic.into())
                     .is_some_and(|topic| topic.config.tiering.enabled)
             });
-        let readings =
-            self.read_leased(rules, &leased.leased, is_tiered.then_some(u64::from(lease_ms / 2))).await;
+        let patience_ms = is_tiered.then_some(u64::from(lease_ms / 2));
+        let readings = self
+            .read_leased(&definition.rules, &leased.leased, patience_ms, self.timing(queue, definition))
+            .await;
         let now_ms = self.now().mono_ms;
         self.memory.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
         let mut settlements: Vec<Settlement> =
@@ -227,7 +221,7 @@ impl QueueContext {
         lease_ms: u32,
     ) -> Result<Vec<v1::LeasedRecords>, Failed> {
         let bytes: u64 = leased.leased.iter().map(|span| span.bytes).sum();
-        let mut readings = self.read_lease(&request.queue, &definition.rules, leased, lease_ms).await?;
+        let mut readings = self.read_lease(&request.queue, definition, leased, lease_ms).await?;
         readings.retain(|reading| !reading.found.is_empty());
         let (as_records, lease, queue) =
             (request.format() == v1::FetchFormat::Records, leased.lease, request.queue.clone());
@@ -252,9 +246,10 @@ impl QueueContext {
         };
         // A permission may have been withdrawn during the wait.
         self.api.check(Right::group(Operation::Read, &request.queue))?;
-        records
-            .iter()
-            .try_for_each(|it| self.api.check(Right::topic(Operation::Read, &it.topic)).map(drop))?;
+        for topic in definition.topics.iter().filter(|topic| records.iter().any(|it| it.topic == topic.name))
+        {
+            self.check_reader_of(&request.queue, definition, topic)?;
+        }
         self.api.charge_quota(Quota::FetchBytes, sent);
         Ok(records)
     }
@@ -263,13 +258,18 @@ impl QueueContext {
 /// The outcomes of the leased records that the receiver does not get.
 fn undelivered(reading: &Reading, lease: u64) -> impl Iterator<Item = Settlement> {
     let unread = reading.unread.iter().map(|leased| (leased.span, Outcome::Return));
-    reading.missing.iter().copied().chain(unread).map(move |(span, outcome)| Settlement {
+    let settlement = move |(span, outcome): (Span, Outcome)| Settlement {
         lease,
         partition: reading.partition,
         span,
         outcome: outcome.into(),
         ..Settlement::default()
-    })
+    };
+    let postponed = reading.early.iter().map(move |&(offset, delay_ms)| Settlement {
+        duration_ms: Some(delay_ms),
+        ..settlement((Span::of(offset), Outcome::Postpone))
+    });
+    postponed.chain(reading.missing.iter().copied().chain(unread).map(settlement))
 }
 
 fn extensions(reading: &Reading, lease: u64, lease_ms: u32) -> impl Iterator<Item = Settlement> {

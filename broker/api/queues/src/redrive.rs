@@ -137,7 +137,7 @@ impl QueueContext {
         let mut topics = BTreeMap::from([(topic.name.to_string(), topic)]);
         // The definition also has the topics that the caller may not see, whose letters must not count as invalid.
         let definition = self.definition(&queue.name).await?;
-        self.check_reader(definition.topics.iter())?;
+        self.check_reader(&queue.name, &definition)?;
         for source in self.live_topics(&definition) {
             plan.sources.insert(source.name.to_string(), source.partitions.len());
             topics.insert(source.name.to_string(), source);
@@ -184,7 +184,10 @@ impl Calls {
     /// Produces the first retry, with the following ones that fit into the same batch. Returns their number.
     async fn produce_batch(&self, retries: &[Retry]) -> Result<usize, Failed> {
         let first = &retries[0];
-        let topic = &self.topics[&first.topic];
+        let topic = &match self.topics.get(&first.topic) {
+            Some(topic) => Arc::clone(topic),
+            None => self.add_topic(&first.topic).await?,
+        };
         let limit = topic.config.max_message_bytes;
         let mut records = vec![first.record.clone()];
         let mut bytes = size(&first.record);
@@ -208,6 +211,19 @@ impl Calls {
             }
             v1::produce_result::Result::Error(error) => Err(failed(error)),
         }
+    }
+
+    /// Creates the topic for redrives, and adds it to the queue. Both steps can be repeated.
+    async fn add_topic(&self, name: &str) -> Result<Arc<Topic>, Failed> {
+        let add_topics = vec![name.to_owned()];
+        self.context
+            .alter_queue(v1::AlterQueueRequest {
+                queue: self.queue.clone(),
+                add_topics,
+                ..Default::default()
+            })
+            .await?;
+        Ok(self.context.api.needing(Needs::Topic(Operation::Write)).topic_by_name(name)?)
     }
 
     fn alteration(&self, text: String) -> v1::AlterQueueRequest {

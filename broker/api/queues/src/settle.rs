@@ -143,6 +143,7 @@ impl QueueContext {
             return Ok((NO_LEASE, PartitionId::CONTROL));
         };
         match self.api.topic_name(partition.topic) {
+            Some(name) if self.is_redriven_topic(queue, &name) => Ok((lease, partition)),
             Some(name) => self.check_read(partition.topic, &name).map(|()| (lease, partition)),
             None if self.api.is_deleted(partition.topic) => Ok((lease, partition)),
             None if self.api.views().topics_are_known() => Ok((NO_LEASE, partition)),

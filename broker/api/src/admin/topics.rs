@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
-    ConfigChange, CreatedTopic, DeletedTopic, NewPartitions, NewTopic, Reply, Request as ControlRequest,
-    TopicAlteration, TopicValues, resolve_topic_values,
+    ConfigChange, ConfigSource, ConfigValue, CreatedTopic, DeletedTopic, NewPartitions, NewTopic, Reply,
+    Request as ControlRequest, TopicAlteration, TopicValues, resolve_topic_values,
 };
 use caudal_proto::{methods, v1};
 
@@ -14,6 +14,7 @@ use super::leaders;
 use crate::cluster::control;
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
+use crate::extension::TopicChange;
 use crate::remote::decode;
 use crate::topics::locate;
 use crate::{Boxed, RequestContext, limits};
@@ -60,7 +61,7 @@ impl RequestContext {
             let created = decide_each(
                 self,
                 (topics.collect(), |topic: &NewTopic| &topic.name),
-                |it| Some(&it.configs),
+                |it| Some((&it.configs, None)),
                 asked,
                 results,
             )
@@ -145,7 +146,7 @@ impl RequestContext {
             let altered = decide_each(
                 self,
                 (topics.collect(), |topic: &TopicAlteration| &topic.name),
-                |it| Some(&it.set),
+                |it| Some((&it.set, Some(&it.unset))),
                 asked,
                 results,
             )
@@ -200,15 +201,44 @@ impl RequestContext {
 /// The result of each topic of a request, by name, in order.
 type Results<R> = Vec<(String, Result<R, Refusal>)>;
 
+/// The values that a request sets, and the keys that it resets unless it creates the topic.
+type NewSettings<'a> = (&'a BTreeMap<String, String>, Option<&'a Vec<String>>);
+
+/// `None` if the controller will reject the request anyway, or change nothing.
+fn topic_change(context: &RequestContext, name: &str, (set, unset): NewSettings<'_>) -> Option<TopicChange> {
+    let defaults = &context.about.topic_defaults;
+    let before = context.views.topic_by_name(name);
+    let after = match (&before, unset) {
+        (None, None) => resolve_topic_values(set, defaults).ok()?,
+        (Some(topic), Some(unset)) => {
+            let mut values = topic.values.clone();
+            for key in unset {
+                values.remove(key);
+                values.extend(defaults.resolve(key).map(|value| (key.clone(), value)));
+            }
+            for (key, value) in set {
+                values.insert(
+                    key.clone(),
+                    ConfigValue { value: value.trim().to_owned(), source: ConfigSource::Topic },
+                );
+            }
+            values
+        }
+        _ => return None,
+    };
+    Some(TopicChange { name: name.to_owned(), before, after })
+}
+
 /// Asks the control partition about those topics for which the caller has the right; the others are refused.
 async fn decide_each<T, R>(
     context: &RequestContext,
     (mut topics, name): (Vec<T>, fn(&T) -> &String),
-    settings: fn(&T) -> Option<&BTreeMap<String, String>>,
+    settings: fn(&T) -> Option<NewSettings<'_>>,
     request: impl FnOnce(Vec<T>) -> ControlRequest,
     results: fn(Reply) -> Option<Results<R>>,
 ) -> Result<Results<R>, Refusal> {
-    let changes = topics.iter().filter_map(|topic| Some((name(topic), settings(topic)?))).collect();
+    let changes =
+        topics.iter().filter_map(|topic| topic_change(context, name(topic), settings(topic)?)).collect();
     let conflicts = context.areas.extension.installed_queues().topic_conflicts(context, changes).await;
     let mut checks = Vec::with_capacity(topics.len());
     topics.retain(|topic| {
@@ -216,7 +246,7 @@ async fn decide_each<T, R>(
             .on_expected_topic(name(topic))
             .and_then(|allowed| {
                 settings(topic)
-                    .map_or(Ok(()), |it| context.check_named_subject(name(topic), it))
+                    .map_or(Ok(()), |(set, _)| context.check_named_subject(name(topic), set))
                     .map(|()| allowed)
             })
             .and_then(|allowed| conflicts.get(name(topic)).cloned().map_or(Ok(allowed), Err));

@@ -86,7 +86,9 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
             (Reason::DataDamaged, Operator)
         }
         Refusal::RemoteUnavailable { .. } => (Reason::RemoteUnavailable, Again),
-        Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } => (Reason::DiskFull, Again),
+        Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } | Refusal::HeldByQueue { .. } => {
+            (Reason::DiskFull, Again)
+        }
         Refusal::Group(refusal) => of_group(refusal),
         Refusal::Registry(refusal) => of_registry(refusal),
         Refusal::Access(refusal) => (of_access(refusal), Wrong),
@@ -264,6 +266,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
             let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
             values([("bytes", bytes as &dyn ToString), ("nodes", &nodes.join(","))])
         }
+        Refusal::HeldByQueue { topic } => values([("topic", topic)]),
         Refusal::Throttled { limit } => values([("limit", limit)]),
         Refusal::Group(refusal) => about_group(refusal),
         Refusal::Registry(refusal) => values([("error_code", &refusal.code())]),

@@ -222,6 +222,7 @@ mod tests {
             partitions,
             values: Default::default(),
             pinned: false,
+            has_default_replicas: false,
         }];
         catalog.apply(Command::CreateTopics { topics, if_not_exists: false });
         views.set_catalog(Arc::new(catalog));

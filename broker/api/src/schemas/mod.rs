@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_broker_base::rights::{Operation, Right};
-use caudal_broker_registry::validation::named_subject;
+use caudal_broker_registry::validation::{named_subject, validates_against};
 use caudal_broker_registry::{Caller, State};
 pub use caudal_broker_registry::{LATEST, Stored, View};
 use caudal_broker_state::{RegistrySettings, SCHEMA_SUBJECT, Topic};
@@ -54,6 +54,12 @@ impl Caller for RequestContext {
             .catalog()
             .topics()
             .any(|topic| topic.config.validation.is_bound && reads(topic) && is_visible(topic))
+    }
+
+    /// Here too, only the caller's topics count. Whoever may write to a topic may describe it.
+    fn is_validated_against(&self, subject: &str) -> bool {
+        let is_visible = |topic: &Topic| self.may(Right::topic(Operation::Describe, &topic.name));
+        self.views.catalog().topics().any(|topic| validates_against(topic, subject) && is_visible(topic))
     }
 }
 

@@ -58,7 +58,7 @@ impl RequestContext {
         Ok(v1::DescribeTopicsResponse { topics })
     }
 
-    /// Asks the leaders for the offsets of the partitions that have no replica here.
+    /// Asks the leaders for the offsets and sizes of the partitions that have no replica here.
     async fn add_remote_offsets(&self, names: &[String], topics: &mut [v1::TopicDescription]) {
         let remote_leader =
             |it: &v1::PartitionDescription| it.leader_node.filter(|_| !it.replicas.contains(&self.node()));
@@ -76,6 +76,7 @@ impl RequestContext {
                 for (here, there) in here.partitions.iter_mut().zip(there.partitions) {
                     if remote_leader(here) == Some(node.0) {
                         (here.log_start, here.high_watermark) = (there.log_start, there.high_watermark);
+                        (here.bytes, here.compaction) = (there.bytes, there.compaction);
                     }
                 }
             }
@@ -128,6 +129,7 @@ async fn describe_topic(
         configs: configs.collect(),
         partitions,
         error: None,
+        has_default_replicas: topic.has_default_replicas,
     }
 }
 

@@ -23,13 +23,13 @@ pub(crate) async fn handle(call: &Call) -> Outcome {
             (field("order", "Order").hint("It cannot be changed later.").select(&[("none", "None"), ("key", "By key")]))
         }
         (field("delays", "Delayed jobs")
-            .hint("With delays, missing topics are created, including a dead letter topic, and 15 attempts span about six hours.")
-            .select(&[("no", "Deliver every job immediately"), ("yes", "Hold jobs until their delivery time")]))
+            .hint("With delays, any number of jobs can wait, missing topics are created, and 15 attempts span about six hours.")
+            .select(&[("no", "Few or none"), ("yes", "Hold jobs in topics of their own")]))
         div.row {
-            (field("dead_letter_topic", "Dead letter topic").placeholder("None")
-                .hint("An existing topic for records that are rejected or out of attempts.").input())
+            (field("dead_letter_topic", "Dead letter topic").placeholder("NAME.dead")
+                .hint("An existing topic for records that are rejected or out of attempts. By default, one is created.").input())
             (field("attempts", "Attempts").placeholder("Default")
-                .hint("The default is 5 with a dead letter topic, otherwise unlimited.").input())
+                .hint("The default is 5 if you name a dead letter topic, otherwise unlimited.").input())
         }
     };
     let change = Change {
@@ -69,17 +69,10 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         ..Default::default()
     };
     let queue = call.queues().create_queue(request).await.map_err(|failed| Failure::from(failed.error()))?;
-    let failures = match (setting(&queue, keys::DEAD_LETTER_TOPIC), setting(&queue, keys::ATTEMPTS)) {
-        ("", "0") => {
-            "A record that a worker rejects is dropped, and any other is retried without limit.".to_owned()
-        }
-        ("", attempts) => {
-            format!("A record is dropped if a worker rejects it, or after {attempts} attempts.")
-        }
-        (topic, _) => {
-            format!("You become its owner, with whose permissions it writes dead letters to topic {topic}.")
-        }
-    };
+    let dead_letters = setting(&queue, keys::DEAD_LETTER_TOPIC);
+    let failures = format!(
+        "You become its owner, with whose permissions it writes dead letters to topic {dead_letters}."
+    );
     let command = Command::new("queue create").option("--topic", topic).option_if("--from", from_end);
     let command = settings.iter().fold(command, |command, (_, flag, value)| command.option_if(flag, *value));
     let command = if delays { command.flag("--delays") } else { command };

@@ -167,7 +167,7 @@ async fn run(
         next.insert(0, ("Continue", same_letters.clone().keeping(&call.parameters, &["unverified"])));
     }
     let (will, did) = match discards {
-        true => discard_sentences(name, &counts, discards_all && !target.progress.unverified.is_empty()),
+        true => discard_sentences(name, &counts),
         false => sentences(name, &counts),
     };
     Ok(Effect {
@@ -187,7 +187,7 @@ fn sentences(queue: &str, counts: &Counts) -> (String, String) {
         return (format!("This does nothing, because {why}."), format!("Nothing was done, because {why}."));
     }
     let letters = format!("{} of queue {queue}", plural(counts.records, "dead letter"));
-    let effect = "Each is produced to its source partition again. Other queues skip it, but consumers of the topic see it.";
+    let effect = "Each is copied to a topic that only this queue reads. Kafka share consumers must subscribe to it: its name ends with .redriven.";
     match counts.is_incomplete {
         true => (
             format!("This retries at least {letters}. {effect}"),
@@ -197,12 +197,11 @@ fn sentences(queue: &str, counts: &Counts) -> (String, String) {
     }
 }
 
-fn discard_sentences(queue: &str, counts: &Counts, with_skipped: bool) -> (String, String) {
-    if *counts == Counts::default() && !with_skipped {
+fn discard_sentences(queue: &str, counts: &Counts) -> (String, String) {
+    if *counts == Counts::default() {
         return sentences(queue, counts);
     }
-    let skipped = if with_skipped { ", and the unverified ones that a retry has skipped" } else { "" };
-    let letters = format!("{} of queue {queue}{skipped}", plural(counts.records, "dead letter"));
+    let letters = format!("{} of queue {queue}", plural(counts.records, "dead letter"));
     let effect = "A discarded letter cannot be retried. Its record stays in the dead letter topic.";
     match counts.is_incomplete {
         true => (
@@ -217,7 +216,7 @@ fn warnings(counts: &Counts, with_unverified: bool, same_letters: Url) -> Markup
     html! {
         @if counts.invalid > 0 {
             (notice(Tone::Warning, html! {
-                "Skipped: " (plural(counts.invalid, "dead letter")) " with invalid headers, or from a topic that the queue no longer reads."
+                "Skipped: " (plural(counts.invalid, "dead letter")) " with invalid headers."
             }))
         }
         @if counts.unverified > 0 {

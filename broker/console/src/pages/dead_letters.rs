@@ -71,7 +71,7 @@ pub(crate) async fn list(call: &Call) -> Result<Page, Failure> {
     let actions = html! {
         a.button href=(call.options.topic_url(&topic, "")) { "Open the topic" }
         @let has_letters = !found.records.is_empty() || found.remaining() > 0;
-        @if offers_discard(call, &letters) && (has_letters || !letters.progress.unverified.is_empty()) {
+        @if offers_discard(call, &letters) && has_letters {
             a.button.danger href=(url("/discard")) { "Discard all" }
         }
         @if offers_retry(call, &letters) && has_letters {
@@ -81,10 +81,10 @@ pub(crate) async fn list(call: &Call) -> Result<Page, Failure> {
     Ok(Page { parents, actions, ..Page::new(Section::Queues, "Dead letters", body) })
 }
 
-/// The oldest pending letters. The first page begins where a redrive would.
+/// The oldest pending letters.
 fn query(call: &Call, letters: &DeadLetterTopic) -> Result<Query, Failure> {
     let partitions = 0..letters.topic.partition_count();
-    let offsets = partitions.map(|partition| Some(letters.progress.position(partition))).collect();
+    let offsets = partitions.map(|partition| Some(letters.progress.first_pending(partition))).collect();
     let start = Cursor { topic_id: topic_id_bytes(letters.topic.id), offsets };
     Ok(Query {
         cursor: Some(Cursor::parse(call.parameters.text("cursor"))?.unwrap_or(start)),
@@ -99,15 +99,11 @@ fn offers_discard(call: &Call, letters: &DeadLetterTopic) -> bool {
 }
 
 fn offers_retry(call: &Call, letters: &DeadLetterTopic) -> bool {
-    offers_discard(call, letters)
-        && letters
-            .queue
-            .topics
-            .iter()
-            .any(|source| call.offers(Right::topic(Operation::Write, &source.topic)))
+    let redriven = caudal_proto::queue::redriven_topic(&letters.queue.name);
+    offers_discard(call, letters) && call.offers(Right::topic(Operation::Write, &redriven))
 }
 
-/// Names the letters that the list leaves out.
+/// Names the letters that the list or a plain retry leaves out.
 fn omissions(call: &Call, letters: &DeadLetterTopic) -> Markup {
     let with_unverified = call.options.queue_url(&letters.queue.name, "/redrive").with("unverified", 1);
     html! {
@@ -117,9 +113,9 @@ fn omissions(call: &Call, letters: &DeadLetterTopic) -> Markup {
                 code { "caudal queue dead-letters" } " reads all of them."
             }))
         }
-        @if !letters.progress.unverified.is_empty() {
+        @if letters.progress.has_skipped() {
             (notice(Tone::Warning, html! {
-                "An earlier retry skipped dead letters that match no record of their source topic. They are not listed. "
+                "An earlier retry skipped dead letters that match no record of their source topic. They wait until you include or discard them. "
                 @if offers_retry(call, letters) { a href=(with_unverified) { "Include unverified letters" } }
             }))
         }
@@ -226,10 +222,10 @@ pub(super) async fn details(call: &Call, partition: i32, record: &Record) -> Opt
     let content = html! {
         "This record is a dead letter of queue " (name_link(&queue, call.options.queue_url(&queue, "/dead-letters"))) ". "
         @if letters.progress.is_pending(partition, record.offset) { (reason(record)) }
-        @else { "It has already been retried or discarded, or a retry has skipped it." }
+        @else { "It has already been retried or discarded." }
     };
     let action = html! {
-        @if letters.progress.may_be_retried(partition, record.offset) {
+        @if letters.progress.is_pending(partition, record.offset) {
             @let url = |page| letter_url(call, &letters, page, partition, record.offset);
             @if offers_discard(call, &letters) { a.button.danger href=(url("/discard")) { "Discard" } }
             @if offers_retry(call, &letters) { a.button.primary href=(url("/redrive")) { "Retry" } }

@@ -82,7 +82,7 @@ struct Settings {
     new_topics: NewTopics,
     /// The defaults of new topics.
     topics: TopicDefaults,
-    offset_retention_ms: i64,
+    offset_retention_ms: Option<i64>,
     transactional_id_retention_ms: i64,
     initial_rebalance_delay_ms: u64,
     /// The requests of the consumer protocol have no field for it.

@@ -17,21 +17,19 @@ pub(crate) fn id(partition: i32, offset: i64) -> String {
     (i64::from(partition) * IDS_PER_PARTITION + 1).saturating_add(offset).to_string()
 }
 
-/// Whether a queue with delays receives its due records in this topic.
-pub(crate) fn is_due_topic(queue: &v1::Queue, topic: &str) -> bool {
-    queue.annotations.contains_key(caudal_proto::timer::DELAYS_ANNOTATION)
-        && topic == caudal_proto::timer::due_topic(&queue.name)
+/// Whether the queue receives copies of its other topics' records in this one: due or redriven jobs.
+pub(crate) fn has_copies(queue: &v1::Queue, topic: &str) -> bool {
+    let has_delays = queue.annotations.contains_key(caudal_proto::timer::DELAYS_ANNOTATION);
+    (has_delays && topic == caudal_proto::timer::due_topic(&queue.name))
+        || topic == caudal_proto::queue::redriven_topic(&queue.name)
 }
 
-/// Gives a message of a due topic the id that its publisher received. Its own position could be the id of another message.
-pub(crate) fn use_published_id(message: &mut wire::PubsubMessage) {
-    let published = |source: &String| {
-        let mut parts = source.split(':').skip(1);
-        Some(id(parts.next()?.parse::<u16>().ok()?.into(), parts.next()?.parse().ok()?))
-    };
-    if let Some(id) = message.attributes.get(caudal_proto::delay::SOURCE_HEADER).and_then(published) {
-        message.message_id = id;
-    }
+/// The id that the publisher of a copy's original has received. The copy's own position could be the id of another message.
+fn published_id(headers: &[v1::RecordHeader]) -> Option<String> {
+    let names = [caudal_proto::redrive::SOURCE_HEADER, caudal_proto::delay::SOURCE_HEADER];
+    let source = names.into_iter().find_map(|name| headers.iter().rfind(|header| header.key == name))?;
+    let mut parts = str::from_utf8(source.value()).ok()?.split(':').skip(1);
+    Some(id(parts.next()?.parse::<u16>().ok()?.into(), parts.next()?.parse().ok()?))
 }
 
 /// Whether queues use this header, so that it is not an attribute.
@@ -39,8 +37,10 @@ pub(crate) fn is_reserved(key: &str) -> bool {
     key.starts_with("__dlq.errors.") || key.starts_with("__redrive.")
 }
 
-pub(crate) fn from_record(partition: i32, fetched: v1::FetchedRecord) -> wire::PubsubMessage {
+/// `is_copy` says whether its topic [has copies](has_copies).
+pub(crate) fn from_record(partition: i32, fetched: v1::FetchedRecord, is_copy: bool) -> wire::PubsubMessage {
     let record = fetched.record.unwrap_or_default();
+    let published = is_copy.then(|| published_id(&record.headers)).flatten();
     let mut attributes = BTreeMap::new();
     for header in record.headers {
         if is_reserved(&header.key) {
@@ -52,7 +52,7 @@ pub(crate) fn from_record(partition: i32, fetched: v1::FetchedRecord) -> wire::P
     wire::PubsubMessage {
         data: record.value.unwrap_or_default(),
         attributes,
-        message_id: id(partition, fetched.offset),
+        message_id: published.unwrap_or_else(|| id(partition, fetched.offset)),
         publish_time: Some(fields::timestamp(record.timestamp_ms.unwrap_or_default())),
         ordering_key: text(record.key),
     }

@@ -36,7 +36,7 @@ impl Kind {
 
     /// No ID contains `#`, so a snapshot cannot be used as a subscription.
     pub(crate) fn suffix(self) -> &'static str {
-        if self == Kind::Snapshot { "#snapshot" } else { "" }
+        if self == Kind::Snapshot { caudal_broker_api_queues::PUBSUB_SNAPSHOT_SUFFIX } else { "" }
     }
 
     pub(crate) fn parse<'a>(self, field: &str, path: &'a str) -> Result<Name<'a>, Status> {
@@ -125,7 +125,7 @@ pub(crate) fn subscription_path(queue: &str) -> String {
 /// The topic of a subscription or snapshot. A queue that was created through another API may have more.
 pub(crate) fn topic_of(queue: &v1::Queue) -> Option<&str> {
     let live = queue.topics.iter().filter(|topic| !topic.deleted);
-    live.map(|topic| topic.topic.as_str()).find(|topic| !crate::message::is_due_topic(queue, topic))
+    live.map(|topic| topic.topic.as_str()).find(|topic| !crate::message::has_copies(queue, topic))
 }
 
 /// Empty if the caller may not describe the topic.

@@ -109,16 +109,13 @@ fn to_messages(
     let counts_attempts = subscription::has_dead_letter_topic(queue);
     let mut messages = Vec::with_capacity(leased.iter().map(|leased| leased.records.len()).sum());
     for v1::LeasedRecords { topic, partition, token, spans, records, .. } in leased {
-        let is_due = message::is_due_topic(queue, &topic);
+        let is_copy = message::has_copies(queue, &topic);
         let token = token[..].try_into().map_err(|_| Status::internal("a lease has an invalid token"))?;
         for record in records {
             let span = spans.get(spans.partition_point(|span| span.last_offset < record.offset));
             let attempt = span.filter(|_| counts_attempts).map_or(0, |span| span.delivery_count);
             let ack_id = AckId { token, offset: record.offset, exactly_once }.encode();
-            let mut message = message::from_record(partition, record);
-            if is_due {
-                message::use_published_id(&mut message);
-            }
+            let message = message::from_record(partition, record, is_copy);
             messages.push(wire::ReceivedMessage {
                 ack_id,
                 delivery_attempt: i32::try_from(attempt).unwrap_or(i32::MAX),

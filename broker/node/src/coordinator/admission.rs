@@ -28,7 +28,7 @@ pub(super) struct Admitted {
 
 /// The last request that did not fit into the budget.
 pub(super) struct Rejected {
-    bytes: u64,
+    pub(super) bytes: u64,
     ticks_left: u64,
 }
 

@@ -144,7 +144,8 @@ impl Partition {
         }
         coordinator.set_budgets(shard.budgets);
         coordinator.set_catalog_newest(shard.is_caught_up && !shard.has_peers);
-        let retention_ms = shard.budgets.offset_retention_ms;
+        let retention_ms =
+            shard.budgets.offset_retention_ms.unwrap_or(caudal_broker_state::limits::GROUP_IDLE_MS);
         // Only for how long groups were unused: time that a clock has skipped does not count.
         let context = GroupsContext { topics, now_ms: now.ago(retention_ms) + retention_ms };
         if coordinator.tick(&context, shard.ticks) {

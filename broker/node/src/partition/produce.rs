@@ -143,6 +143,7 @@ impl Partition {
             self.rejected_batches.note(batch);
             return Err(Refusal::clone(rejection));
         }
+        self.check_not_overflowing(shard)?;
         self.check_accepting(bytes, shard).map(|()| None)
     }
 

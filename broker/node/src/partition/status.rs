@@ -206,6 +206,8 @@ impl Partition {
         stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.group_usage()));
         stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.queue_usage()));
         stats.rejecting.extend(live.coordinator.iter().filter_map(|it| it.rejecting_budget()));
+        stats.evictions.extend(live.coordinator.iter().filter_map(|it| it.evictions()));
+        stats.expired.extend(self.expired());
         let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {

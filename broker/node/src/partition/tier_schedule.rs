@@ -16,6 +16,8 @@ pub(super) struct Situation<'a> {
     pub(super) now: Now,
     pub(super) progress: &'a TierProgress,
     pub(super) config: &'a TopicConfig,
+    /// See [`TopicConfig::yields_to_queues`].
+    pub(super) yields_to_queues: bool,
     pub(super) interval_ms: u64,
     pub(super) epoch: Epoch,
     pub(super) log_start: Offset,
@@ -206,7 +208,14 @@ impl TierSchedule {
         let is_old = older_than.is_some_and(|limit| oldest_append_time.is_none_or(|time| time < limit));
         let is_large = bytes.is_some_and(|limit| total > limit && total != self.retention.bytes);
         let keep_bytes = bytes.map(|limit| limit.saturating_sub(progress.stable_bytes));
-        (is_old || is_large).then_some(TierWork::Retention { older_than, keep_bytes })
+
+        // Queues hold records against the time limit only, so the result must tell the two limits apart.
+        let work = match (situation.yields_to_queues, is_large) {
+            (false, _) => TierWork::Retention { older_than, keep_bytes },
+            (true, true) => TierWork::Retention { older_than: None, keep_bytes },
+            (true, false) => TierWork::Retention { older_than, keep_bytes: None },
+        };
+        (is_old || is_large).then_some(work)
     }
 
     /// Called when the result of the last search was not applied.

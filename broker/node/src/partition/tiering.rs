@@ -130,6 +130,7 @@ impl Partition {
                 now,
                 progress,
                 config: &self.config,
+                yields_to_queues: self.config.yields_to_queues(&self.topic),
                 interval_ms: conditions.upload_interval_ms,
                 epoch,
                 log_start,
@@ -226,7 +227,16 @@ impl Partition {
                 result => schedule.finish(now, job, result),
             }
         }
-        if let Some(to) = expired_to {
+        let Some(to) = expired_to else { return };
+        let is_by_time = matches!(job.work, TierWork::Retention { older_than: Some(_), .. });
+        if is_by_time && self.yields_to_queues() {
+            self.hold_expired(to, None);
+            if self.expired().is_some()
+                && let Some(schedule) = self.live_mut().and_then(|live| live.tier_schedule.as_mut())
+            {
+                schedule.search_again();
+            }
+        } else {
             self.delete_when_confirmed(now, Target::LogStart, to, disk, shard);
         }
     }

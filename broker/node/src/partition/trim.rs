@@ -87,7 +87,22 @@ impl Partition {
             retention_bytes: self.config.retention_bytes.map_or(-1, |bytes| bytes as i64),
         };
         let end = live.replica.offset_after(live.replica.commit());
-        if let Some(to) = retention::log_start(segments, config, live.log_start.expected(), end, &now) {
+        let start = live.log_start.expected();
+        let mut wanted = retention::log_start(segments, config, start, end, &now);
+
+        // Only the limit of the size applies without regard to queues.
+        if let Some(to) = wanted.filter(|_| self.yields_to_queues()) {
+            let expired = segments.iter().filter(|it| start < it.next_offset && it.next_offset <= to);
+            self.hold_expired(to, Some(expired.map(|it| it.bytes).sum()));
+            wanted = retention::log_start(
+                segments,
+                RetentionConfig { retention_ms: -1, ..config },
+                start,
+                end,
+                &now,
+            );
+        }
+        if let Some(to) = wanted {
             self.delete_when_confirmed(now, Target::LogStart, to, disk, shard);
         }
     }

@@ -11,6 +11,7 @@ use crate::scene::{FIRST, SECOND, check_snapshot, definition};
 struct Generator {
     rng: TestRng,
     leases: Vec<u64>,
+    postpones: bool,
 }
 
 impl Generator {
@@ -74,6 +75,12 @@ impl Generator {
         }
     }
 
+    fn outcome(&mut self) -> i32 {
+        let outcome = if self.below(3) == 0 { Outcome::Accept.into() } else { self.number(7) as i32 };
+        // An unknown outcome takes the place of the one that earlier releases lack.
+        if outcome == Outcome::Postpone as i32 && !self.postpones { i32::MAX } else { outcome }
+    }
+
     fn settlement(&mut self) -> Settlement {
         let (age, other) = (self.below(3) as usize, self.number(1));
         Settlement {
@@ -81,7 +88,7 @@ impl Generator {
             lease: self.leases.iter().rev().take(2).nth(age).copied().unwrap_or(other),
             partition: self.partition(),
             span: self.span(),
-            outcome: if self.below(3) == 0 { Outcome::Accept.into() } else { self.number(7) as i32 },
+            outcome: self.outcome(),
             duration_ms: self.list(1, |it| it.number(3) as u32).pop(),
             newest: self.leases.first().copied().filter(|lease| lease % 2 == 0),
         }
@@ -124,13 +131,17 @@ impl Generator {
     }
 }
 
-#[test]
-fn no_command_panics_and_every_state_survives_a_snapshot() {
+/// Returns a digest of all responses and states.
+#[cfg(test)]
+fn apply_arbitrary_commands(postpones: bool) -> u64 {
     let mut seen = [0; 5];
     let mut digest = 0_u64;
     for seed in 0..100 {
-        let mut generator =
-            Generator { rng: TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]), leases: Vec::new() };
+        let mut generator = Generator {
+            rng: TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]),
+            leases: Vec::new(),
+            postpones,
+        };
         let mut queues = Queues::default();
         for step in 0..300 {
             let request = generator.request(&queues);
@@ -163,6 +174,13 @@ fn no_command_panics_and_every_state_survives_a_snapshot() {
         seen.iter().all(|times| *times >= 10),
         "too few leased, delayed, dead, parked or waiting: {seen:?}"
     );
+    digest
+}
+
+#[test]
+fn no_command_panics_and_every_state_survives_a_snapshot() {
+    let digest = apply_arbitrary_commands(false);
+    assert_ne!(apply_arbitrary_commands(true), digest);
     // Replicas of different releases apply the same commands. After a change of the generator, take the digest from the last release.
     assert_eq!(
         digest, 0xab71_486b_b561_97ab,

@@ -4,6 +4,7 @@ use super::*;
 
 fn with_user(allowed: &[Operation]) -> Registry {
     let mut registry = Registry::default();
+    registry.settings.has_private_subjects = false;
     for (subject, fields) in [("t-value", "a"), ("secret-value", "b"), ("shared", "c")] {
         registry.register(subject, record(fields)).unwrap();
     }

@@ -9,6 +9,7 @@ fn become_producer(registry: &mut Registry) {
 #[test]
 fn a_topic_owns_the_subjects_of_its_record_names_but_not_its_prefix() {
     let mut registry = Registry::default();
+    registry.settings.has_private_subjects = false;
     let subjects = ["t-R", "t-contract", "other-R"];
     subjects.iter().for_each(|subject| _ = registry.register(subject, record("a")).unwrap());
     become_producer(&mut registry);
@@ -18,7 +19,6 @@ fn a_topic_owns_the_subjects_of_its_record_names_but_not_its_prefix() {
 #[test]
 fn private_subjects_have_the_acls_of_a_topic_but_references_stay_readable() {
     let mut registry = Registry::default();
-    registry.settings.has_private_subjects = true;
     for (subject, definition) in
         [("library", record("a")), ("library", record("ab")), ("other-R", array_of("library", 1))]
     {

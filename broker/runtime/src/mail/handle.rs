@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{OffsetRange, ProducerFrame};
-use caudal_broker_node::{Acks, Batch, Call, Import, Receipt, ShardStats, shard_of};
+use caudal_broker_node::{Acks, Batch, Call, Import, Receipt, Release, ShardStats, shard_of};
 use caudal_broker_state::Producer;
 use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 use smallvec::SmallVec;
@@ -25,6 +25,8 @@ pub enum ShardCall {
     Batches(Submissions, Arc<Outcomes>),
     /// A read found damage that may be repaired.
     Damaged(PartitionId),
+    /// Queues no longer need these expired records.
+    Release(Arc<Release>),
     /// Asks for the shard's counters.
     Stats(oneshot::Sender<ShardStats>),
     /// Refuse new requests, finish the others, and end.
@@ -248,6 +250,14 @@ impl Handle {
     pub fn damaged(&self, partition: PartitionId) {
         // So a lost report does no harm.
         let _ = self.inboxes[self.shard_of(partition).0 as usize].try_send(ShardCall::Damaged(partition));
+    }
+
+    /// Lets all shards delete expired records. A shard whose inbox is full reports them again.
+    pub fn release(&self, release: Release) {
+        let release = Arc::new(release);
+        for inbox in self.inboxes.iter() {
+            let _ = inbox.try_send(ShardCall::Release(Arc::clone(&release)));
+        }
     }
 
     /// Asks a shard for its counters; `None` if it has ended.

@@ -43,6 +43,16 @@ pub enum ProblemKind {
     BudgetNearlyFull,
     /// The owner of a queue cannot act, or its topic was recreated.
     QueueBlocked,
+    /// A queue drops failed jobs, and nobody has chosen that.
+    QueueDrops,
+    /// A queue holds records beyond their retention.
+    QueueHolds,
+    /// Those records are about to fill the disk, so their topic rejects writes.
+    QueueFillsDisk,
+    /// Jobs were deleted before they were finished.
+    JobsRemoved,
+    /// Unused groups have lost their offsets, to make space for others.
+    OffsetsExpired,
     /// Some connections to a running broker cannot be opened.
     LinksMissing,
     /// The broker has peers, but its seeds name none: on an empty disk it would found another cluster.
@@ -78,6 +88,11 @@ impl ProblemKind {
         ProblemKind::UploadsBlocked,
         ProblemKind::BudgetNearlyFull,
         ProblemKind::QueueBlocked,
+        ProblemKind::QueueDrops,
+        ProblemKind::QueueHolds,
+        ProblemKind::QueueFillsDisk,
+        ProblemKind::JobsRemoved,
+        ProblemKind::OffsetsExpired,
         ProblemKind::LinksMissing,
         ProblemKind::NoSeeds,
         ProblemKind::OtherCluster,
@@ -107,6 +122,11 @@ impl ProblemKind {
             ProblemKind::UploadsBlocked => "uploads-blocked",
             ProblemKind::BudgetNearlyFull => "budget-nearly-full",
             ProblemKind::QueueBlocked => "queue-blocked",
+            ProblemKind::QueueDrops => "queue-drops",
+            ProblemKind::QueueHolds => "queue-holds",
+            ProblemKind::QueueFillsDisk => "queue-fills-disk",
+            ProblemKind::JobsRemoved => "jobs-removed",
+            ProblemKind::OffsetsExpired => "offsets-expired",
             ProblemKind::LinksMissing => "links-missing",
             ProblemKind::NoSeeds => "no-seeds",
             ProblemKind::OtherCluster => "other-cluster",
@@ -121,6 +141,9 @@ impl ProblemKind {
         matches!(
             self,
             ProblemKind::QueueBlocked
+                | ProblemKind::QueueDrops
+                | ProblemKind::QueueHolds
+                | ProblemKind::OffsetsExpired
                 | ProblemKind::BudgetNearlyFull
                 | ProblemKind::DiskSaturated
                 | ProblemKind::EarlierLoss

@@ -75,8 +75,14 @@ fn cluster_views(id: PartitionId, node: NodeId) -> Views {
     };
     let mut catalog = Catalog::default();
     let partitions = vec![[1, 2, 3].map(NodeId).to_vec(); 4];
-    let topic =
-        TopicSpec { id: id.topic, name: "t".into(), partitions, pinned: false, values: Default::default() };
+    let topic = TopicSpec {
+        id: id.topic,
+        name: "t".into(),
+        partitions,
+        pinned: false,
+        has_default_replicas: false,
+        values: Default::default(),
+    };
     catalog.apply(Command::Found { members: (1..=4).map(member).collect() });
     catalog.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
     let voters: Vec<u64> = catalog.placement_of(id).unwrap().all().map(|(_, replica)| replica.0).collect();
@@ -276,6 +282,7 @@ fn the_word_of_a_leader_is_kept_before_its_topic_is_known_and_goes_with_it() {
         partitions: Vec::new(),
         values: TopicValues::new(),
         pinned: false,
+        has_default_replicas: false,
     };
     let mut catalog = Catalog::default();
     views.set_catalog(Arc::new(catalog.clone()));

@@ -44,7 +44,22 @@ pub fn measure(views: &Views, stats: &[ShardStats]) -> Vec<Usage> {
     let texts: BTreeMap<_, _> = rejecting.chain(nearly_full).collect();
     let warnings = texts.into_iter().map(|(name, text)| (name.to_owned(), text));
     views.problems.replace(ProblemKind::BudgetNearlyFull, warnings.collect());
+    views.problems.note(ProblemKind::OffsetsExpired, "", evictions_text(stats));
     fullest.into_values().collect()
+}
+
+fn evictions_text(stats: &[ShardStats]) -> Option<String> {
+    let evictions = || stats.iter().flat_map(|shard| &shard.evictions);
+    let count: u64 = evictions().map(|it| it.count).sum();
+    let names: Vec<String> =
+        evictions().flat_map(|it| &it.groups).map(|name| format!("{:?}", name.as_str())).collect();
+    (count > 0).then(|| {
+        format!(
+            "groups that were unused for over a week have lost their offsets, to make space for others: {count}, including \
+             {}. If their consumers return, set their positions with `caudal group seek`; to keep more, raise max_group_bytes",
+            names.join(", ")
+        )
+    })
 }
 
 #[cfg(test)]

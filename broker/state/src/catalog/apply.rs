@@ -122,6 +122,7 @@ impl Catalog {
             internal,
             annotations: Arc::default(),
             was_imported: false,
+            has_default_replicas: spec.has_default_replicas,
         });
         self.put(Arc::clone(&topic));
         let created = existing(&topic, true).map(|topic| CreatedTopic { existed: false, ..topic });

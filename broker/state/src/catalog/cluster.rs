@@ -126,6 +126,7 @@ impl Catalog {
             internal: true,
             annotations: Arc::default(),
             was_imported: false,
+            has_default_replicas: false,
             remote: None,
         }
     }

@@ -25,7 +25,14 @@ impl Catalog {
         let replicas = if takers.len() >= 3 { 3 } else { 1 };
         let partitions = place(partitions, replicas, &mut self.sites(&takers), 0);
         let (id, name) = (TopicId::GROUPS, GROUPS.to_owned());
-        let topic = TopicSpec { id, name, partitions, values: Values::new(), pinned: false };
+        let topic = TopicSpec {
+            id,
+            name,
+            partitions,
+            values: Values::new(),
+            pinned: false,
+            has_default_replicas: false,
+        };
         Some(Command::CreateTopics { topics: vec![topic], if_not_exists: true })
     }
 }

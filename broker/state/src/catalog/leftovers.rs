@@ -64,8 +64,14 @@ mod tests {
 
     fn create() -> Command {
         let partitions = vec![vec![NODES[0]]];
-        let topic =
-            TopicSpec { id: TOPIC, name: "t".into(), partitions, values: BTreeMap::new(), pinned: false };
+        let topic = TopicSpec {
+            id: TOPIC,
+            name: "t".into(),
+            partitions,
+            values: BTreeMap::new(),
+            pinned: false,
+            has_default_replicas: false,
+        };
         Command::CreateTopics { topics: vec![topic], if_not_exists: false }
     }
 

@@ -220,6 +220,10 @@ impl Catalog {
             let Some(before) = self.topic_by_id(id).cloned() else { continue };
             let (mut topic, partitions) = (Topic::clone(&before), placements.keys().copied().collect());
             for (partition, placement) in placements {
+                // The balancer never lowers a factor, nor raises it above three, so somebody has chosen this one.
+                let replicas = placement.wanted().len();
+                topic.has_default_replicas &=
+                    (topic.partitions[partition as usize].wanted().len()..=3).contains(&replicas);
                 topic.partitions[partition as usize] = placement;
             }
             let topic = Arc::new(topic);

@@ -102,6 +102,10 @@ impl Catalog {
             if let Some(refusal) = too_many.clone().or_else(|| twice.get(&topic.name).cloned()) {
                 return Item::from(refusal);
             }
+            let has_default_replicas = topic.replicas.is_none()
+                && topic.chosen.is_empty()
+                && !topic.id.is_managed()
+                && self.level_in_use() >= crate::level::DEFAULT_REPLICAS_LEVEL;
             match self.plan_creation(topic, if_not_exists, defaults, &mut room) {
                 Ok(Item::Part(spec)) if validate_only => Item::Known(Ok(CreatedTopic {
                     id: spec.id,
@@ -109,6 +113,7 @@ impl Catalog {
                     replicas: spec.partitions.first().map_or(0, Vec::len) as i32,
                     existed: false,
                 })),
+                Ok(Item::Part(spec)) => Item::Part(TopicSpec { has_default_replicas, ..spec }),
                 Ok(item) => item,
                 Err(refusal) => Item::from(refusal),
             }
@@ -141,7 +146,14 @@ impl Catalog {
         self.check_store_is_shared(&TopicConfig::from_values(&values)?, defaults)?;
         let pinned = !topic.chosen.is_empty();
         let partitions = room.take(partitions, replicas, topic.chosen)?;
-        Ok(Item::Part(TopicSpec { id: topic.id, name: topic.name, partitions, pinned, values }))
+        Ok(Item::Part(TopicSpec {
+            id: topic.id,
+            name: topic.name,
+            partitions,
+            pinned,
+            has_default_replicas: false,
+            values,
+        }))
     }
 
     fn plan_deletions(

@@ -119,6 +119,7 @@ impl Catalog {
             internal,
             annotations: Arc::default(),
             was_imported: false,
+            has_default_replicas: false,
             remote: None,
         }
     }
@@ -138,7 +139,8 @@ pub(super) fn keep_records(topic: &mut Topic) {
     topic.values.remove(CLEANUP_POLICY);
     let tiering = crate::topic_config::tiering::without_deletion(topic.config.tiering, &mut topic.values);
     let config = TopicConfig { retention_ms: None, retention_bytes: None, tiering, ..*topic.config };
-    topic.config = Arc::new(TopicConfig { deletes: true, compacts: false, ..config });
+    topic.config =
+        Arc::new(TopicConfig { has_built_in_retention: false, deletes: true, compacts: false, ..config });
 }
 
 #[cfg(test)]
@@ -162,7 +164,14 @@ mod tests {
     fn create(catalog: &mut Catalog, id: u128, partitions: usize) -> TopicId {
         let (id, name) = (TopicId(uuid::Uuid::from_u128(id)), format!("t{id}"));
         let partitions = vec![vec![FIRST_NODE]; partitions];
-        let spec = TopicSpec { id, name, partitions, values: Values::new(), pinned: false };
+        let spec = TopicSpec {
+            id,
+            name,
+            partitions,
+            values: Values::new(),
+            pinned: false,
+            has_default_replicas: false,
+        };
         catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
         id
     }

@@ -117,6 +117,8 @@ struct WireTopic {
     was_imported: bool,
     #[prost(message, optional, tag = "8")]
     remote: Option<WireEpoch>,
+    #[prost(bool, tag = "9")]
+    has_default_replicas: bool,
 }
 
 /// Nodes and replicas have the same order.
@@ -302,6 +304,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         internal: topic.internal,
         annotations: Annotations::clone(&topic.annotations),
         was_imported: topic.was_imported,
+        has_default_replicas: topic.has_default_replicas,
         remote: topic.remote.map(WireEpoch::new),
     }
 }
@@ -343,6 +346,7 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
         internal: wire.internal,
         annotations: Arc::new(wire.annotations),
         was_imported: wire.was_imported,
+        has_default_replicas: wire.has_default_replicas,
         remote: wire.remote.map(WireEpoch::read),
     })
 }

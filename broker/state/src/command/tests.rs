@@ -24,8 +24,14 @@ fn one_of_each() -> Vec<Command> {
     ]
     .into();
     let partitions = vec![vec![NodeId(1), NodeId(2), NodeId(3)], vec![NodeId(2)]];
-    let spec =
-        TopicSpec { id: id(7), name: "a".into(), partitions: partitions.clone(), values, pinned: false };
+    let spec = TopicSpec {
+        id: id(7),
+        name: "a".into(),
+        partitions: partitions.clone(),
+        values,
+        pinned: false,
+        has_default_replicas: false,
+    };
     let alteration = Alteration {
         id: id(8),
         name: "b".into(),

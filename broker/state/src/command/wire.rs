@@ -8,7 +8,7 @@ use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, Top
 use crate::access::wire::WireAccessChange;
 use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
-use crate::level::FLOOR_LEVEL;
+use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::remote::{RemoteChange, Takeover};
@@ -136,6 +136,8 @@ struct WireTopic {
     /// When an import ends.
     #[prost(uint64, tag = "9")]
     term_floor: u64,
+    #[prost(bool, tag = "10")]
+    has_default_replicas: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -233,6 +235,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
             WireKind::AlterTopics(WireAlter { topics: topics.iter().map(write_alteration).collect() })
         }
         Command::AddPartitions(growth) => WireKind::AddPartitions(WireTopic {
+            has_default_replicas: false,
             id: write_id(growth.id),
             name: growth.name.clone(),
             partitions: write_nodes(&growth.partitions),
@@ -277,7 +280,9 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Access(change) => WireKind::Access(WireAccessChange::new(change)),
         Command::UseLevel(level) => WireKind::Found(WireFound { members: Vec::new(), level: *level }),
     };
-    WireCommand { level: FLOOR_LEVEL, kind: Some(kind) }.encode_to_vec().into()
+    let is_later = matches!(command, Command::CreateTopics { topics, .. } if topics.iter().any(|it| it.has_default_replicas));
+    let level = if is_later { DEFAULT_REPLICAS_LEVEL } else { FLOOR_LEVEL };
+    WireCommand { level, kind: Some(kind) }.encode_to_vec().into()
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<(Command, u32), CommandError> {
@@ -418,6 +423,7 @@ fn write_spec(spec: &TopicSpec) -> WireTopic {
     WireTopic {
         from: None,
         pinned: spec.pinned,
+        has_default_replicas: spec.has_default_replicas,
         term_floor: 0,
         id: write_id(spec.id),
         name: spec.name.clone(),
@@ -432,6 +438,7 @@ fn read_spec(topic: WireTopic) -> Result<TopicSpec, CommandError> {
         name: topic.name,
         partitions: read_placed(topic.partitions)?,
         pinned: topic.pinned,
+        has_default_replicas: topic.has_default_replicas,
         values: read_values(topic.values).ok_or(VALUES)?,
     })
 }
@@ -439,6 +446,7 @@ fn read_spec(topic: WireTopic) -> Result<TopicSpec, CommandError> {
 fn write_alteration(alteration: &Alteration) -> WireTopic {
     let write = |(key, value): &(String, Option<_>)| WireValue::new(key, value.as_ref());
     WireTopic {
+        has_default_replicas: false,
         from: None,
         pinned: false,
         term_floor: alteration.term_floor.0,

@@ -8,20 +8,23 @@ use super::command::GroupCommand;
 use super::group::{EMPTY_GROUP_BYTES, Group};
 use super::offsets::bytes;
 use super::request::NewOffset;
-use crate::limits::{GROUP_SMALL_METADATA_BYTES, GROUPS_BYTES_MAX, GROUPS_MAX};
+use crate::limits::{
+    GROUP_EVICTION_PERCENT, GROUP_IDLE_MS, GROUP_SMALL_METADATA_BYTES, GROUPS_BYTES_MAX, GROUPS_MAX,
+};
 use crate::transactions::TransactionCommand;
 
 const BYTES: SharedBudget = SharedBudget {
     name: "group_bytes",
     unit: "bytes for the groups of a coordinator",
-    advice: "at the limit, new groups are rejected; delete unused groups, lower offset_retention, or raise \
-             max_group_bytes",
+    advice: "near the limit, groups that were unused for a week lose their offsets, and at the limit, new groups are \
+             rejected; delete unused groups, set offset_retention, or raise max_group_bytes",
 };
 
 const COUNT: SharedBudget = SharedBudget {
     name: "groups",
     unit: "groups of a coordinator",
-    advice: "at the limit, new groups are rejected; delete unused groups, or lower offset_retention",
+    advice: "near the limit, groups that were unused for a week lose their offsets, and at the limit, new groups are \
+             rejected; delete unused groups, or set offset_retention",
 };
 
 impl Groups {
@@ -36,6 +39,36 @@ impl Groups {
 
     pub fn group_usage(&self, budget: u64) -> [Usage; 2] {
         [BYTES.usage(self.used_bytes(), budget), COUNT.usage(self.groups.len() as u64, GROUPS_MAX as u64)]
+    }
+
+    /// The commands that expire unused groups, the oldest first, until `wanted` more bytes leave the budgets a margin.
+    pub fn evictions(&self, now_ms: i64, budget: u64, wanted: u64) -> Vec<GroupCommand> {
+        let allowed = |limit: u64| limit * GROUP_EVICTION_PERCENT / 100;
+        let mut surplus_bytes = (self.used_bytes() + wanted).saturating_sub(allowed(budget));
+        let mut surplus_groups = (self.groups.len() as u64).saturating_sub(allowed(GROUPS_MAX as u64));
+        if surplus_bytes + surplus_groups == 0 {
+            return Vec::new();
+        }
+
+        let mut unused = Vec::new();
+        for (name, group) in &self.groups {
+            let command = group.forgotten(name, now_ms, GROUP_IDLE_MS);
+            unused.extend(
+                command.filter(|_| self.pending.partitions(name).next().is_none()).map(|it| (group, it)),
+            );
+        }
+        unused.sort_by_key(|(group, _)| group.idle_since_ms);
+
+        let mut commands = Vec::new();
+        for (group, command) in unused {
+            if surplus_bytes + surplus_groups == 0 {
+                break;
+            }
+            surplus_bytes = surplus_bytes.saturating_sub(group.count_bytes() + group.bytes_of_offsets());
+            surplus_groups = surplus_groups.saturating_sub(1);
+            commands.push(command);
+        }
+        commands
     }
 
     /// The command that makes space for `budget` and its reserve, long before it is needed. Most partitions never need it.

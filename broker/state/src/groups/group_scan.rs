@@ -15,7 +15,7 @@ use super::command::GroupCommand;
 use super::group::{Group, ResolvedSubscription};
 use super::subscription::{Reader, Resolution, ResolvedTopic};
 use super::{Groups, GroupsContext};
-use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_PARTITIONS_MAX, GROUP_RESCAN_TICKS};
+use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_IDLE_MS, GROUP_PARTITIONS_MAX, GROUP_RESCAN_TICKS};
 
 /// The work of one call, in looked-up names: it takes a few milliseconds.
 const WORK_AT_ONCE: usize = 5_000;
@@ -83,7 +83,12 @@ impl Groups {
     /// Commands that follow from changes of the catalog, or from time passing. The leader proposes them, and they are returned
     /// again until they are applied. To be called with every tick: each call does a limited part of the work, or none if
     /// nothing has changed.
-    pub fn outdated(&mut self, context: &GroupsContext<'_>, retention_ms: i64) -> Vec<GroupCommand> {
+    pub fn outdated(
+        &mut self,
+        context: &GroupsContext<'_>,
+        offset_retention_ms: Option<i64>,
+    ) -> Vec<GroupCommand> {
+        let retention_ms = offset_retention_ms.unwrap_or(GROUP_IDLE_MS);
         let mut commands = Vec::new();
         let Some(mut pass) = self.scan.pass.take().or_else(|| self.scan.begin(context, retention_ms)) else {
             return commands;
@@ -94,6 +99,7 @@ impl Groups {
             reader.work += 1;
             let mut command = group
                 .forgotten(name, context.now_ms, retention_ms)
+                .filter(|_| offset_retention_ms.is_some() || group.offsets.is_empty())
                 .filter(|_| self.pending.partitions(name).next().is_none());
             if command.is_none() && pass.checks_catalog {
                 command = group.resolved(name, context, self.scan.is_catalog_newest, &mut reader);
@@ -113,7 +119,7 @@ impl Groups {
 }
 
 impl Group {
-    fn forgotten(&self, name: &GroupName, now_ms: i64, retention_ms: i64) -> Option<GroupCommand> {
+    pub(super) fn forgotten(&self, name: &GroupName, now_ms: i64, retention_ms: i64) -> Option<GroupCommand> {
         let idle_since_ms = self.idle_since_ms;
         let forgotten = self.members.is_empty() && now_ms.saturating_sub(idle_since_ms) >= retention_ms;
         forgotten.then(|| GroupCommand::Forget { group: name.clone(), idle_since_ms })

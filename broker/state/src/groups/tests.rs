@@ -105,6 +105,7 @@ impl Coordinator {
             partitions: self.places(partitions),
             values: TopicValues::default(),
             pinned: false,
+            has_default_replicas: false,
         };
         self.catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
     }
@@ -208,7 +209,7 @@ impl Coordinator {
     fn look(&mut self) {
         loop {
             let context = GroupsContext { topics: &self.catalog, now_ms: self.now_ms };
-            let commands = self.groups.outdated(&context, crate::limits::GROUP_IDLE_MS);
+            let commands = self.groups.outdated(&context, Some(crate::limits::GROUP_IDLE_MS));
             if commands.is_empty() {
                 return;
             }

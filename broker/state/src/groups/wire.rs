@@ -16,7 +16,7 @@ use super::fields::{
 };
 use super::request::{Commit, ConvertedMember, Subscription};
 use super::subscription::{Resolution, ResolvedTopic};
-use crate::level::{FLOOR_LEVEL, LEVEL};
+use crate::level::{FLOOR_LEVEL, LEVEL, POSTPONING_LEVEL};
 use crate::transactions::wire::{self as transactions, WireTransactionCommand};
 
 const WHAT: &str = "round";
@@ -184,7 +184,10 @@ struct WireConverted {
 
 pub(super) fn encode(round: &GroupRound) -> Bytes {
     let commands = round.commands.iter().map(write_command).collect();
-    WireRound { level: FLOOR_LEVEL, time_ms: round.time_ms, commands }.encode_to_vec().into()
+    let postpones =
+        |command: &GroupCommand| matches!(command, GroupCommand::Queue(it) if it.request.postpones());
+    let level = if round.commands.iter().any(postpones) { POSTPONING_LEVEL } else { FLOOR_LEVEL };
+    WireRound { level, time_ms: round.time_ms, commands }.encode_to_vec().into()
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<GroupRound, GroupsError> {

@@ -32,7 +32,10 @@ fn the_table_is_sound_and_its_defaults_are_the_built_in_ones() {
     }
     assert_eq!(config(&[]), Ok(TopicConfig::default()));
     let every_default: Vec<_> = KEYS.iter().map(|key| (key.name, key.default)).collect();
-    assert_eq!(config(&every_default), Ok(TopicConfig::default()));
+    assert_eq!(
+        config(&every_default),
+        Ok(TopicConfig { has_built_in_retention: false, ..TopicConfig::default() })
+    );
 }
 
 #[test]
@@ -93,6 +96,7 @@ fn keys_that_act_reach_the_typed_configuration() {
     ]);
     let expected = TopicConfig {
         retention_ms: None,
+        has_built_in_retention: false,
         retention_bytes: Some(1000),
         segment_bytes: 16 * 1024 * 1024,
         segment_ms: 60_000,

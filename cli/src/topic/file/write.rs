@@ -12,8 +12,11 @@ pub(in crate::topic) fn table(topic: &TopicDescription) -> String {
         "[[topic]]".to_owned(),
         format!("name = {}", quoted(&topic.name)),
         format!("partitions = {}", topic.partitions.len()),
-        format!("replicas = {}", topic.replicas),
     ];
+    // Declaring it would carry the single replica of a development broker into production.
+    if !topic.has_default_replicas {
+        lines.push(format!("replicas = {}", topic.replicas));
+    }
 
     let mut entries: Vec<_> = topic.configs.iter().filter(|entry| !is_managed_setting(&entry.key)).collect();
     entries.sort_by_key(|entry| &entry.key);

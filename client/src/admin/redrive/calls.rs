@@ -60,6 +60,20 @@ impl Cluster for Calls {
     }
 
     async fn produce(&self, retries: &[Retry]) -> (usize, Result<(), Error>) {
+        // The broker creates the topic for redrives when it is added to the queue.
+        if let Some(Retry { topic, .. }) =
+            retries.iter().find(|retry| !self.topics.contains_key(&retry.topic))
+            && let Err(error) = self.admin.alter_queue(&self.queue).add_topic(topic).apply().await
+        {
+            let error = match error.reason() {
+                Some(Reason::UnknownTopic) => {
+                    error.followed_by("brokers of 0.8.0 do not create it: create it, or upgrade them")
+                }
+                _ => error,
+            };
+            return (0, Err(error.about(format!("cannot give the queue topic {topic:?}"))));
+        }
+
         let mut deliveries = Vec::new();
         let mut result = Ok(());
         for retry in retries {

@@ -61,7 +61,7 @@ impl Admin {
         let (export, mut letters) = (self.export_from(&topic.name, topic.id), Vec::new());
         let damaged = |error: batch::Error| Error::new(ErrorKind::Damaged, error.to_string());
         for partition in 0..topic.count() {
-            let (mut next, mut end) = (progress.position(partition), i64::MAX);
+            let (mut next, mut end) = (progress.first_pending(partition), i64::MAX);
             while next < end && letters.len() < limit {
                 let read = export.read(partition, next, DEAD_LETTERS_FETCH_BYTES).await?;
                 // The end is that of the first read, so that new records cannot keep the call running.

@@ -26,7 +26,7 @@ impl Admin {
     /// Discards a queue's dead letters, up to the present end of its dead letter topic: they are no longer listed, counted or
     /// redriven. Their records stay in that topic. With [`RunMode::ValidateOnly`], only counts them.
     ///
-    /// The [unverified](super::RedriveBuilder::unverified) letters that a redrive has skipped are also discarded, but not counted.
+    /// The [unverified](super::RedriveBuilder::unverified) letters that a redrive has skipped are also discarded.
     /// The progress is stored with [`Admin::alter_queue`], whose permissions are needed.
     ///
     /// # Errors

@@ -87,7 +87,8 @@ fn an_error_keeps_its_code_and_nothing_else_of_the_body() {
 #[test]
 fn the_check_of_conditional_writes_blames_them_only_if_plain_writes_work() {
     for (statuses, expected) in [
-        (&[200][..], None),
+        (&[200, 412][..], None),
+        (&[200, 200], Some(ErrorKind::Unsupported)),
         (&[412], None),
         (&[501, 200], Some(ErrorKind::Unsupported)),
         (&[501, 501], Some(ErrorKind::Other)),

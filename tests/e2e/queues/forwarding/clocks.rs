@@ -1,6 +1,6 @@
 //! Delayed delivery on a broker whose clock changes.
 
-use std::path::PathBuf;
+use caudal_tests::wrong_clock::WrongClock;
 
 use super::*;
 
@@ -9,31 +9,20 @@ const MINUTE_MS: i64 = 60_000;
 /// A broker with the queue `timer`, and a clock that the test sets.
 struct Clocked {
     broker: Broker,
-    clock: PathBuf,
-    _directory: tempfile::TempDir,
+    clock: WrongClock,
 }
 
 impl Clocked {
     async fn start() -> (Clocked, Timer) {
-        let directory = tempfile::tempdir().unwrap();
-        let [library, clock] = ["clock.so", "clock"].map(|name| directory.path().join(name));
-        let source = caudal_tests::repository::in_repository("tests/faults/wrong_clock.c");
-        let mut compiler = caudal_harness::environment::command("cc");
-        compiler.args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl");
-        assert!(compiler.status().unwrap().success());
-
-        std::fs::write(&clock, 0_i64.to_ne_bytes()).unwrap();
-        let broker = Fixture::new().env("LD_PRELOAD", &library).env("WRONG_CLOCK", &clock).broker();
+        let clock = WrongClock::compile();
+        let broker = clock.fixture().broker();
         let timer = Timer::create(&broker, &[]).await;
-        (Clocked { broker, clock, _directory: directory }, timer)
+        (Clocked { broker, clock }, timer)
     }
 
     /// Kills the broker, and starts it with its clock at this time.
     fn restart_at(&mut self, time_ms: i64) -> Timer {
-        self.broker.kill().unwrap();
-        std::fs::write(&self.clock, (time_ms - now_ms()).to_ne_bytes()).unwrap();
-        self.broker.restart().unwrap();
-        self.broker.wait_until_usable();
+        self.clock.restart_ahead(&mut self.broker, time_ms - now_ms());
         Timer::over(self.broker.channel())
     }
 }

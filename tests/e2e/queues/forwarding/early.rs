@@ -18,8 +18,11 @@ async fn send(setup: &Setup, topic: &str, records: Vec<v1::Record>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_without_delays_reports_each_record_that_it_delivers_early_once() {
-    let setup = Setup::start(&[(DEAD, "dead")]).await;
+async fn a_subscription_reports_each_record_that_it_delivers_early_once() {
+    // With these settings, the queue is a Pub/Sub subscription.
+    let setup =
+        Setup::start(&[(DEAD, "dead"), ("share.auto.offset.reset", "latest"), ("late.acks", "reject")]).await;
+    setup.create("own", "t", &[]).await.unwrap();
     let records = vec![
         record("hyphen", &[(DELIVER_AT, FAR)]),
         record("underscore", &[("trace", "7"), ("deliver_at", FAR)]),
@@ -31,6 +34,8 @@ async fn a_queue_without_delays_reports_each_record_that_it_delivers_early_once(
     ];
     send(&setup, "t", records).await;
     assert_eq!(offsets(&setup.receive("q", 9).await), [0, 1, 2, 3, 4, 5, 6]);
+    assert_eq!(offsets(&setup.receive("own", 9).await), [3, 4, 5, 6]);
+    assert_eq!(early(&setup.describe("own").await), None);
     setup.stage.ok("queue seek q --to start --execute");
     let lease = setup.receive("q", 9).await;
 

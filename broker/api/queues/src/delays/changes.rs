@@ -7,6 +7,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
 use caudal_broker_queues::settings::keys;
 use caudal_proto::delay::{self, waiting_topic};
+use caudal_proto::queue::ALLOW_COMPACTED;
 use caudal_proto::timer::{due_topic, queue_filter, timer_filter, timer_name};
 use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
@@ -24,6 +25,7 @@ impl QueueContext {
     /// The queue does not exist, a topic or a setting is invalid, or the caller lacks a permission.
     pub fn alter_queue(&self, mut request: v1::AlterQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
         Box::pin(async move {
+            Box::pin(self.provide_redriven_topic(&request)).await?;
             let name = request.queue.clone();
             let mut timer = timer_alteration(&request);
             let changes_filter =
@@ -64,14 +66,19 @@ impl QueueContext {
                 return self.alter_one_queue(request).await;
             }
             let added = timer.add_topics.clone();
-            self.check_may_mark(&added)?;
-            self.alter_one_queue(v1::AlterQueueRequest { validate_only: request.validate_only, ..timer })
+            // A redrive needs only the permissions on its queue, which the preview has checked.
+            let is_redrive = added.iter().all(|topic| self.is_redriven_topic(&name, topic))
+                && timer == v1::AlterQueueRequest { add_topics: added.clone(), ..unchanged };
+            let caller = if is_redrive { self.for_queues() } else { self.clone() };
+            caller.check_may_mark(&added)?;
+            caller
+                .alter_one_queue(v1::AlterQueueRequest { validate_only: request.validate_only, ..timer })
                 .await?;
             if request.validate_only {
                 return Ok(preview);
             }
             let queue = self.alter_one_queue(request).await?;
-            self.mark_inputs(&name, &added).await?;
+            caller.mark_inputs(&name, &added).await?;
             Ok(queue)
         })
     }
@@ -164,6 +171,12 @@ fn timer_alteration(request: &v1::AlterQueueRequest) -> v1::AlterQueueRequest {
         reset: request.reset.iter().filter(|key| is_shared(key)).cloned().collect(),
         add_topics: request.add_topics.iter().filter(|topic| **topic != due).cloned().collect(),
         remove_topics: request.remove_topics.clone(),
+        annotations: request
+            .annotations
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| key == ALLOW_COMPACTED)
+            .collect(),
         owner: request.owner.clone(),
         ..Default::default()
     }

@@ -16,7 +16,7 @@ use caudal_proto::delay::is_deliver_at;
 use caudal_proto::timer::{due_topic, queue_filter, user_filter};
 
 pub(crate) use self::plan::Plan;
-pub(super) use self::subscriptions::Subscriptions;
+pub(super) use self::subscriptions::{Subscriptions, finding as subscription_finding};
 
 /// The names of the topics that producers write to.
 fn inputs(name: &str, definition: &Definition) -> Vec<String> {

@@ -8,6 +8,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
 use caudal_broker_queues::settings::keys;
 use caudal_proto::delay::{FORWARD_TO, RUNGS, WAITING_CONFIG, annotation, waiting_topic};
+use caudal_proto::queue::ALLOW_COMPACTED;
 use caudal_proto::timer::{
     DELAYS_ANNOTATION, TIMER_ANNOTATION, due_topic, queue_filter, timer_filter, timer_name, user_filter,
 };
@@ -18,6 +19,7 @@ use super::{checked_filter, inputs};
 use crate::QueueContext;
 use crate::forward::is_standby;
 use crate::limits::{DELAYS_ATTEMPTS, DELAYS_BACKOFF_MAX_MS, DELAYS_BACKOFF_MIN_MS};
+use crate::topic_needs::check_topics;
 
 /// The parts of a queue with delays that have yet to be created.
 pub(crate) struct Plan {
@@ -70,6 +72,9 @@ impl QueueContext {
         self.plan_queue(&timer)?;
         let inputs = inputs(&name, &definition);
         self.check_may_mark(&inputs)?;
+        let existing: Vec<_> =
+            inputs.iter().filter_map(|input| self.api.views().topic_by_name(input)).collect();
+        check_topics(&name, &definition, &existing, !is_new)?;
 
         let mut topics = self.needed_topics(&name, &inputs, &definition.rules.dead_letter_topic);
         topics.retain(|topic| self.api.topic_id(&topic.name).is_none());
@@ -114,7 +119,7 @@ impl QueueContext {
         configs.remove("segment.ms");
         topics.push(topic(dead_letter_topic, configs.clone()));
 
-        // A due job is kept as long as any other job.
+        // A finished job is kept as long as any other. Unfinished ones are held, whatever this limit is.
         let existing = inputs.iter().filter_map(|input| self.api.views().topic_by_name(input));
         match existing.map(|input| input.config.retention_ms.unwrap_or(i64::MAX)).max() {
             None => drop(configs.remove("retention.ms")),
@@ -182,11 +187,15 @@ fn timer_request(request: &v1::CreateQueueRequest, queue: &Definition) -> v1::Cr
     if let Some(start) = queue.settings.get(keys::START) {
         settings.insert(keys::START.to_owned(), start.clone());
     }
+    let mut annotations = HashMap::from([(TIMER_ANNOTATION.to_owned(), "true".to_owned())]);
+    annotations.extend(
+        queue.annotations.get(ALLOW_COMPACTED).map(|value| (ALLOW_COMPACTED.to_owned(), value.clone())),
+    );
     v1::CreateQueueRequest {
         queue: name,
         topics,
         settings,
-        annotations: [(TIMER_ANNOTATION.to_owned(), "true".to_owned())].into(),
+        annotations,
         start: request.start.clone(),
         owner: request.owner.clone(),
         ..Default::default()

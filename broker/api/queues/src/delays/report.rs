@@ -15,7 +15,7 @@ use caudal_proto::v1::{self, Reason};
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::{inputs, subscriptions};
+use super::inputs;
 use crate::limits::DESCRIBE_WAIT;
 use crate::{QueueContext, keys, setting};
 
@@ -56,7 +56,7 @@ impl QueueContext {
 
             let mut delays = v1::QueueForwarding { target: due_topic(&queue.name), ..Default::default() };
             let mut unscheduled = 0;
-            let mut added = Vec::from_iter(subscriptions::finding(&status, &queue));
+            let mut added = Vec::new();
             let request = v1::DescribeQueueRequest { queue: timer_name(&queue.name), with_finished: false };
             match self.for_queues().describe_one_queue(request).await {
                 Ok(timer) if timer.forwarding.as_ref().is_some_and(|it| it.target == delays.target) => {

@@ -1,8 +1,9 @@
-//! Notices share consumers that subscribe to only some topics of a queue with delays, and so miss jobs.
+//! Notices share consumers that subscribe to only some topics of a queue with delays or redriven jobs, and so miss jobs.
 
 use std::collections::BTreeMap;
 
 use caudal_broker_queues::Status;
+use caudal_proto::queue::redriven_topic;
 use caudal_proto::timer::DELAYS_ANNOTATION;
 use caudal_proto::v1;
 use parking_lot::Mutex;
@@ -16,7 +17,8 @@ pub(crate) struct Subscriptions(Mutex<BTreeMap<String, BTreeMap<String, u64>>>);
 
 impl Subscriptions {
     pub(crate) fn report(&self, status: &mut Status, context: &QueueContext) {
-        if !status.definition.has_delays() {
+        let redriven = redriven_topic(&status.name);
+        if !status.definition.has_delays() && status.definition.topics.iter().all(|it| it.name != redriven) {
             return;
         }
         let now_ms = context.now().mono_ms;
@@ -33,7 +35,10 @@ impl Subscriptions {
 impl QueueContext {
     /// Notes the heartbeat of a share consumer, on the broker that coordinates its queue.
     pub fn note_share_subscription(&self, queue: &v1::Queue, subscribed: &[String]) {
-        if !queue.annotations.contains_key(DELAYS_ANNOTATION) {
+        let redriven = redriven_topic(&queue.name);
+        if !queue.annotations.contains_key(DELAYS_ANNOTATION)
+            && queue.topics.iter().all(|it| it.topic != redriven)
+        {
             return;
         }
         let until_ms = self.now().mono_ms + SUBSCRIPTION_MS;
@@ -45,7 +50,7 @@ impl QueueContext {
     }
 }
 
-pub(super) fn finding(status: &Status, queue: &v1::Queue) -> Option<v1::QueueFinding> {
+pub(crate) fn finding(status: &Status, queue: &v1::Queue) -> Option<v1::QueueFinding> {
     if status.subscribed_topics.is_empty() {
         return None;
     }

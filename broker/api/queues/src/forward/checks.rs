@@ -8,7 +8,7 @@ use caudal_broker_api::topics::topic_ref;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
-use caudal_broker_state::{Durability, Topic};
+use caudal_broker_state::{Durability, Topic, TopicConfig};
 use caudal_proto::delay::{FORWARD_TO, RUNGS, waiting_topic};
 
 use super::RECEIVER;
@@ -47,8 +47,7 @@ pub(crate) fn check_receiver(definition: &Definition, receiver: &str) -> Result<
 }
 
 /// What a topic lacks to keep waiting records safely.
-pub(super) fn waiting_topic_flaw(topic: &Topic) -> Option<&'static str> {
-    let config = &topic.config;
+pub(crate) fn waiting_topic_flaw(config: &TopicConfig) -> Option<&'static str> {
     let requirements = [
         (config.retention_ms.is_none(), "retention.ms=-1"),
         (config.retention_bytes.is_none(), "retention.bytes=-1"),
@@ -100,12 +99,7 @@ impl QueueContext {
         if topic.partition_count() < RUNGS {
             return reject(format!("topic {waiting:?} must have {RUNGS} partitions"));
         }
-        match waiting_topic_flaw(topic) {
-            Some(flaw) => {
-                reject(format!("topic {waiting:?} must have {flaw}, or it could lose waiting records"))
-            }
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     /// Whether this caller can write and trim what a queue's forwarder must. It is true for other queues.

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 pub(crate) use self::abandoned::Abandoned;
 pub(super) use self::checks::check_receiver;
-pub(crate) use self::checks::{Route, is_standby};
+pub(crate) use self::checks::{Route, is_standby, waiting_topic_flaw};
 pub(crate) use self::holds::EndedHolds;
 pub(super) use self::holds::Holds;
 pub(super) use self::report::findings;

@@ -57,7 +57,7 @@ impl QueueContext {
         if !error.is_empty() && late_ms >= Some(FORWARD_LATE_MS) {
             return Some(format!("The queue cannot forward some records, and keeps trying: {error}."));
         }
-        let flaw = waiting_topic_flaw(&route.waiting)?;
+        let flaw = waiting_topic_flaw(&route.waiting.config)?;
         Some(format!("Waiting records can be lost. Configure topic {} with {flaw}.", route.waiting.name))
     }
 }

@@ -56,7 +56,7 @@ impl QueueContext {
             let _turn = self.api.turn_to_describe().await;
             // The positions are read before the ends, so a job that moves meanwhile is found at least once.
             let status = self.status(&forwarder, true).await?;
-            self.check_reader(status.definition.topics.iter())?;
+            self.check_reader(&status.name, &status.definition)?;
             let mut search = Search {
                 context: self.for_queues(),
                 filter: Filter::parse(&status.definition.rules.filter)

@@ -101,7 +101,8 @@ impl Mover {
         // A member of a share group can add a topic that the owner may not read.
         let mut readable = Vec::new();
         for of_topic in dead.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
-            match owner.check_reader(definition.topic(of_topic[0].partition.topic).into_iter()) {
+            let topic = definition.topic(of_topic[0].partition.topic);
+            match topic.map_or(Ok(()), |topic| owner.check_reader_of(&self.queue, definition, topic)) {
                 Ok(()) => readable.extend_from_slice(of_topic),
                 Err(refusal) => self.error = Some(refusal.to_string()),
             }
@@ -163,7 +164,7 @@ impl Mover {
         let mut sources = BTreeMap::new();
         for reading in self
             .context
-            .read_leased(&definition.rules, &dead.iter().map(leased).collect::<Vec<_>>(), None)
+            .read_leased(&definition.rules, &dead.iter().map(leased).collect::<Vec<_>>(), None, None)
             .await
         {
             let at = |offset| (reading.partition, offset);
@@ -198,8 +199,8 @@ impl Mover {
         let hops: u32 = hops.and_then(|hops| hops.parse().ok()).unwrap_or(0);
         if hops >= DEAD_LETTER_HOPS_MAX {
             self.error = Some(format!(
-                "offset {} of {topic}:{} has been a dead letter {hops} times, so the dead letter topics form a loop: unset \
-                 this queue's dead letter topic, or seek past the record",
+                "offset {} of {topic}:{} has been a dead letter {hops} times, so the dead letter topics form a loop: give \
+                 this queue another dead letter topic, or seek past the record",
                 dead.offset, dead.partition.number
             ));
             return None;

@@ -2,4 +2,6 @@
 
 pub(crate) mod dead_letters;
 pub(crate) mod forward;
+pub(crate) mod recreated;
+pub(crate) mod retention;
 pub(crate) mod survey;

@@ -8,7 +8,11 @@ use crate::QueueContext;
 
 /// One survey. The API repeats it with that of the groups.
 pub(crate) async fn run(context: QueueContext) -> QueueSurvey {
-    let queues = context.local_queues(true).await;
+    let (statuses, _) = context.local_statuses().await;
+    let keeping =
+        statuses.iter().filter(|it| it.definition.keeps_jobs(&it.name)).map(|it| it.name.clone()).collect();
+    let queues = context.summaries(statuses, true).await;
+    crate::health::report_losses(&context, &queues, &keeping);
     let without_timer = context.queues_without_timer(&queues).await;
     crate::health::report(&context, &queues, without_timer);
 

@@ -7,7 +7,7 @@ use caudal_broker_api::errors::shown;
 use caudal_display::escape::is_plain;
 use caudal_display::size::show_size;
 use caudal_proto::batch::Record;
-use caudal_proto::redrive::is_bookkeeping;
+use caudal_proto::redrive::{SOURCE_HEADER, is_bookkeeping};
 use caudal_proto::v1;
 
 use crate::changes::command::{Command, word};
@@ -56,7 +56,12 @@ impl Fields {
             Some(value) => encoded(value, as_text(value, true).is_some()),
             None => (String::new(), "null"),
         };
-        let kept = || record.headers.iter().filter(|(name, _)| !is_bookkeeping(name));
+        let kept = || {
+            record
+                .headers
+                .iter()
+                .filter(|(name, _)| !is_bookkeeping(name) && name != SOURCE_HEADER.as_bytes())
+        };
         let are_text = kept().all(|(_, value)| value.is_none_or(|value| as_text(&value, false).is_some()));
         let mut headers = String::new();
         for (name, value) in kept() {

@@ -81,7 +81,10 @@ fn client_entries(settings: &Settings) -> Vec<Entry> {
         ("group.max.size", GROUP_MEMBERS_MAX.to_string()),
         ("group.min.session.timeout.ms", GROUP_SESSION_MS.start().to_string()),
         ("offset.metadata.max.bytes", GROUP_METADATA_BYTES_MAX.to_string()),
-        ("offsets.retention.minutes", (settings.offset_retention_ms / 60_000).to_string()),
+        (
+            "offsets.retention.minutes",
+            settings.offset_retention_ms.map_or(i32::MAX.into(), |ms| ms / 60_000).to_string(),
+        ),
         ("producer.id.expiration.ms", PRODUCER_EXPIRY_MS.to_string()),
         ("socket.request.max.bytes", PRODUCE_FRAME_MAX.to_string()),
         ("transaction.max.timeout.ms", TRANSACTION_TIMEOUT_MS_MAX.to_string()),

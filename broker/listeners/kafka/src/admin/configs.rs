@@ -354,7 +354,8 @@ fn broker_change(config: &incremental_alter_configs::Config) -> Result<(&str, Op
     }
 }
 
-/// Sets the named keys, and resets all others of the topic.
+/// Sets the named keys, and resets the other writable ones of the topic. A tool that writes back what it may write thus keeps
+/// the settings that are reported as read-only (ADR 95).
 pub(crate) async fn alter(
     kafka: &Kafka,
     _: &RequestHeader,
@@ -370,7 +371,7 @@ pub(crate) async fn alter(
         }
         let set_before = topic.values.iter().filter(|(_, value)| value.source == ConfigSource::Topic);
         let left_out = set_before.map(|(key, _)| key).filter(|key| !alteration.set.contains_key(*key));
-        alteration.unset = left_out.filter(|key| *key != IMPORT_SOURCE).cloned().collect();
+        alteration.unset = left_out.filter(|key| !is_unknown_to_kafka(key)).cloned().collect();
         Ok(Some(alteration))
     };
     let mut told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;

@@ -30,7 +30,7 @@ pub(super) struct Delivery {
 pub(super) struct Leased {
     token: Bytes,
     partition: i32,
-    is_due: bool,
+    is_copy: bool,
     record: v1::FetchedRecord,
     attempt: u32,
 }
@@ -43,9 +43,9 @@ pub(super) fn sequences(queue: &v1::Queue, leased: v1::LeasedRecords) -> Vec<Vec
         let span = leased.spans.get(leased.spans.partition_point(|span| span.last_offset < record.offset));
         let key = record.record.as_ref().and_then(|record| record.key.clone()).filter(|_| is_ordered);
         let attempt = span.map_or(1, |span| span.delivery_count);
-        let is_due = crate::message::is_due_topic(queue, &leased.topic);
+        let is_copy = crate::message::has_copies(queue, &leased.topic);
         let message =
-            Leased { token: leased.token.clone(), partition: leased.partition, is_due, record, attempt };
+            Leased { token: leased.token.clone(), partition: leased.partition, is_copy, record, attempt };
         match key {
             Some(key) => by_key.entry(key).or_default().push(message),
             None => sequences.push(vec![message]),
@@ -89,10 +89,7 @@ impl Delivery {
                 .then_some(permit)
         };
         let _permit = timeout(PERMIT_WAIT, admitted).await.ok()??;
-        let mut content = from_record(message.partition, message.record.clone());
-        if message.is_due {
-            crate::message::use_published_id(&mut content);
-        }
+        let content = from_record(message.partition, message.record.clone(), message.is_copy);
         let payload = Payload::new(&self.queue, content, message.attempt);
         let deadline = Duration::from_millis(deadline_ms(&self.queue).into());
         Some(self.endpoint.post(&self.shared.connector, &payload, deadline).await)

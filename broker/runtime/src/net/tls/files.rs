@@ -154,16 +154,26 @@ impl File {
         self.text.as_deref().map_err(|why| self.wrong(why))
     }
 
-    /// The text of a private key. A wrong mode is no error: Kubernetes mounts secrets that way.
+    fn check_private(&self) -> Result<(), TlsError> {
+        if self.path.metadata().is_ok_and(|facts| facts.is_file() && facts.permissions().mode() & 0o004 != 0)
+        {
+            return Err(self.wrong("other users of this machine can read it: run chmod 600 on it"));
+        }
+        Ok(())
+    }
+
+    /// The text of a certificate's key. A wrong mode is no error, because the tools that renew it choose that mode.
     fn secret_text(&self) -> Result<&str, TlsError> {
-        if self.path.metadata().is_ok_and(|facts| facts.permissions().mode() & 0o004 != 0) {
-            tracing::warn!("{}", self.wrong("other users of this machine can read it: run chmod 600 on it"));
+        if let Err(error) = self.check_private() {
+            tracing::warn!("{error}");
         }
         self.text()
     }
 
+    /// The key gives full access to the cluster, so a file that anyone can read is rejected.
     fn cluster_key(&self) -> Result<ClusterKey, TlsError> {
-        ClusterKey::parse(self.secret_text()?).map_err(|error| self.wrong(error))
+        let key = ClusterKey::parse(self.text()?).map_err(|error| self.wrong(error))?;
+        self.check_private().map(|()| key)
     }
 
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {

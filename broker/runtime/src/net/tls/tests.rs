@@ -41,6 +41,7 @@ impl Keyed {
     /// Writes the key file, and lets the broker act on it.
     pub(crate) fn change(&mut self, keys: &[&Authority]) {
         std::fs::write(&self.file, keys.iter().map(|key| key.secret_line()).collect::<String>()).unwrap();
+        std::fs::set_permissions(&self.file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
         self.renewal.step(NOW_MS);
         self.renewal.step(NOW_MS);
     }

@@ -19,6 +19,7 @@ fn catalog_with(nodes: [i32; 3]) -> Catalog {
         partitions,
         values: BTreeMap::new(),
         pinned: false,
+        has_default_replicas: false,
     };
     catalog.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
     catalog

@@ -150,7 +150,7 @@ fn a_group_that_nobody_uses_loses_its_offsets_after_a_week() {
     assert_eq!(all.committed(part(1, 0)), Some(5));
     all.now_ms += GROUP_IDLE_CHECK_MS;
     let context = GroupsContext { topics: &all.catalog, now_ms: all.now_ms };
-    let forget = all.groups.outdated(&context, GROUP_IDLE_MS);
+    let forget = all.groups.outdated(&context, Some(GROUP_IDLE_MS));
     assert_eq!(forget.len(), 1);
     // The group is used again before the command is applied.
     all.commit(None, vec![new_offset(part(1, 0), 6)]).unwrap();

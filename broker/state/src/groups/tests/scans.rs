@@ -8,7 +8,7 @@ fn proposals(all: &mut Coordinator, ticks: u32) -> Vec<GroupCommand> {
     let context = GroupsContext { topics: &all.catalog, now_ms: all.now_ms };
     let mut commands = Vec::new();
     for _ in 0..ticks {
-        commands.extend(all.groups.outdated(&context, i64::MAX));
+        commands.extend(all.groups.outdated(&context, Some(i64::MAX)));
     }
     commands
 }

@@ -132,12 +132,12 @@ fn nothing_is_looked_at_twice_and_not_everything_at_once() {
     let context = GroupsContext { topics: &all.catalog, now_ms: 0 };
     let mut calls = 0;
     while found.len() < 12_000 {
-        let commands = all.groups.outdated(&context, i64::MAX);
+        let commands = all.groups.outdated(&context, Some(i64::MAX));
         assert!(!commands.is_empty() && commands.len() < 6_000, "{} commands in one call", commands.len());
         found.extend(commands);
         calls += 1;
     }
-    assert!(calls > 2 && all.groups.outdated(&context, i64::MAX).is_empty());
+    assert!(calls > 2 && all.groups.outdated(&context, Some(i64::MAX)).is_empty());
     all.groups.apply(GroupRound { time_ms: 0, commands: found });
     assert_eq!((all.groups.list().len(), all.groups.bytes), (0, 0));
 }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::administration::queues::{QueueAlteration, QueueOwner, QueuePosition};
+use caudal_client::administration::topics::{CreateOptions, NewTopic};
 use caudal_client::{Admin, Client};
 use caudal_proto::delay::{FORWARD_TO, waiting_topic};
+use caudal_proto::queue::{COPIES_CONFIG, DEAD_LETTER_TOPIC, default_dead_letter_topic};
 use caudal_proto::timer::{DELAYS_ANNOTATION, TIMER_ANNOTATION, due_topic, queue_of_timer, timer_name};
 
 use super::{Progress, Queue};
@@ -13,7 +15,6 @@ use crate::backup::rewind::TopicState;
 use crate::backup::{Error, Queues};
 use crate::queues::{PUSH_ENDPOINT, REDRIVE, builder, list, with_owner};
 
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub(super) const FILTER: &str = "filter";
 
 pub(in crate::backup) struct PlannedQueue {
@@ -24,6 +25,8 @@ pub(in crate::backup) struct PlannedQueue {
     /// The restored dead letter topic, and the offsets up to which it had been redriven.
     redriven: Option<(String, String)>,
     exists: bool,
+    /// Its default dead letter topic is neither restored nor in the cluster, and is created empty.
+    lacks_dead_letters: bool,
 }
 
 /// Decides what happens to each queue. By topic id, `originals` has the names in the backup, and `restored` those in the cluster.
@@ -66,10 +69,16 @@ pub(in crate::backup) async fn plan(
                     .push(format!("queue {name:?} is not restored, because a consumer group has its name"));
             }
             // Without that setting, the queue would drop what it rejects.
-            (None, Some(topic)) => {
+            (None, Some(topic))
+                if *topic != default_dead_letter_topic(queue_of_timer(name).unwrap_or(name)) =>
+            {
                 return Err(Error::DeadLetterTopic { queue: name.to_owned(), topic: topic.clone() });
             }
-            (None, None) => {
+            (None, missing) => {
+                let lacks_dead_letters = missing.is_some();
+                warnings.extend(missing.map(|topic| {
+                    format!("queue {name:?} is restored without the dead letters of topic {topic}")
+                }));
                 candidate.check_forwarding(originals, restored, &topics)?;
                 let (some, all) = (candidate.topics.len(), queue.topics.len());
                 warnings.extend(
@@ -82,7 +91,7 @@ pub(in crate::backup) async fn plan(
                          its push endpoint again"
                     ));
                 }
-                planned.push(candidate);
+                planned.push(PlannedQueue { lacks_dead_letters, ..candidate });
             }
         }
     }
@@ -97,7 +106,7 @@ impl PlannedQueue {
             Some((name_of(id)?, offsets.to_owned()))
         });
         let topics = queue.topics.iter().filter_map(|(id, it)| Some((name_of(id)?, it.clone()))).collect();
-        PlannedQueue { name, queue, topics, redriven, exists: false }
+        PlannedQueue { name, queue, topics, redriven, exists: false, lacks_dead_letters: false }
     }
 
     /// A forwarding queue finds its waiting topic and its target by name. Without the former it would lose the waiting records,
@@ -182,6 +191,16 @@ impl PlannedQueue {
             return admin.seek_queue(&self.name, position, false).await.map(drop);
         }
         let Queue { share_group, settings, annotations, .. } = &self.queue;
+        if self.lacks_dead_letters {
+            let topic = NewTopic::new(&settings[DEAD_LETTER_TOPIC]).config("retention.ms", "-1");
+            let topic = COPIES_CONFIG.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
+            let mut options = CreateOptions::default();
+            options.if_not_exists = true;
+            for (_, created) in admin.create_topics(vec![topic], options).await? {
+                created?;
+            }
+        }
+
         let mut annotations = annotations.clone();
         annotations.remove(REDRIVE);
         if let Some((topic, offsets)) = &self.redriven {
