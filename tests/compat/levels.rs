@@ -68,6 +68,24 @@ fn an_old_single_broker_reaches_the_floor_and_says_so() {
     }
 }
 
+#[test]
+fn jobs_are_postponed_only_after_the_upgrade_to_level_5() {
+    let directory = tempfile::tempdir().unwrap();
+    below_floor().pop().unwrap().unpack(directory.path(), Kind::Alone.name());
+    let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
+    let broker = &brokers.all[0];
+    broker.ok("topic create early");
+    broker.ok("queue create early --topic early");
+    broker.input("a\n").ok("produce early -H deliver-at=+1d");
+    assert_eq!(broker.ok("consume --queue early -n 1"), "a\n");
+    assert_floor(broker);
+
+    broker.ok("cluster upgrade --yes");
+    broker.input("b\n").ok("produce early -H deliver-at=+1d");
+    broker.input("c\n").ok("produce early");
+    assert_eq!(broker.ok("consume --queue early -n 1"), "c\n");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_cluster_reaches_the_floor_while_one_broker_is_absent() {
     let _turn = wait_for_turn();
@@ -92,8 +110,8 @@ async fn an_old_cluster_that_is_killed_during_the_activation_reaches_the_floor()
     release.unpack(directory.path(), Kind::Three.name());
     let mut brokers = Brokers::start(directory.path(), Kind::Three, &[]);
 
-    // The controller greets the other brokers between these two lines, and proposes the command right after the second.
-    for line in [r#"won the election partition="__control:0""#, ACTIVATION] {
+    // The controller is elected and greets the other brokers between these two lines. It proposes the command right after the second.
+    for line in ["the broker is up", ACTIVATION] {
         reset(&mut brokers, &release, directory.path());
         brokers.all.iter_mut().for_each(|broker| broker.respawn().unwrap());
         wait::until(line, || wait::contains(brokers.all.iter().map(Broker::log).collect::<String>(), line));

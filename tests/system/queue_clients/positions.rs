@@ -45,7 +45,7 @@ async fn records_that_were_acknowledged_after_a_blocked_key_are_not_restored() {
         let backup = fixture.path("backup");
         fixture.ok(format!("backup create {}", backup.display()));
         admin.delete_queue("jobs", false).await.unwrap();
-        fixture.ok("topic delete tasks failed --yes");
+        fixture.ok("topic delete tasks failed jobs.dead --yes");
         fixture.ok(format!("backup restore {}", backup.display()));
         let waiting: Vec<i64> = letters.match_indices('a').map(|(offset, _)| offset as i64).collect();
         assert_delivers_only(&fixture, &waiting).await;

@@ -2,6 +2,7 @@
 
 use caudal_harness::{Cli, Fixture};
 use caudal_tests::pubsub;
+use caudal_tests::remote::{self, Site};
 use caudal_tests::wrong_clock::{DAY_MS, WrongClock};
 
 use super::*;
@@ -75,6 +76,23 @@ async fn share_groups_and_pubsub_subscriptions_hold_no_records() {
     clock.restart_all_ahead(&mut cluster, 9 * DAY_MS);
     wait_for_log_start(&cluster, "events", 1);
     assert!(!wait_for_health(&cluster, 0, "healthy").contains("queue-"));
+}
+
+#[test]
+fn a_tiered_topic_keeps_its_unfinished_jobs() {
+    let clock = WrongClock::compile();
+    let site = Site::create();
+    let url = format!("remote.url={}", site.path("store").display());
+    let mut cluster = clock.fixture().settings(&[&url, "remote.upload_interval=100ms"]).cluster(3);
+    remote::create(&cluster, "tasks", 0..4);
+    remote::create(&cluster, "unread", 0..4);
+    cluster.ok("queue create jobs --topic tasks");
+
+    clock.restart_all_ahead(&mut cluster, 9 * DAY_MS);
+    wait_for_log_start(&cluster, "unread", 4);
+    wait_for_health(&cluster, 0, "warning: queue-holds: jobs");
+    assert_eq!(cluster.ok("consume --queue jobs -e").lines().count(), 4);
+    wait_for_log_start(&cluster, "tasks", 4);
 }
 
 #[test]
