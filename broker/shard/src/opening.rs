@@ -133,7 +133,7 @@ impl Shard {
         meta: &PartitionMeta,
         error: &OpenError,
     ) {
-        self.repairs.remove(&partition);
+        self.repairs.remove(partition);
         let why = error.to_string();
         let event = match error {
             OpenError::Missing { durable, .. }
@@ -167,7 +167,7 @@ impl Shard {
 
     /// Opens a log from the disk while the broker runs.
     pub(super) fn open_again(&mut self, now: Now, partition: PartitionId, meta: PartitionMeta) {
-        let is_for_repair = self.repairs.is_reopening(&partition);
+        let is_for_repair = self.repairs.is_reopening(partition);
         self.open_by(Log::open, now, partition, meta);
         if let Some(open) = self.logs.get_mut(&partition) {
             open.log.note_reopened();
@@ -275,7 +275,7 @@ impl Shard {
     pub(super) fn reopen(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.take_open(&partition) else { return };
         drop((open.tail, open.log));
-        self.repairs.cancel(&partition);
+        self.repairs.cancel(partition);
         self.logs.set(partition, LogState::Reopening(Box::new(open.meta)));
         self.finish_reopening(now, partition);
     }
@@ -321,7 +321,7 @@ impl Shard {
         }
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
-        self.repairs.remove(&partition);
+        self.repairs.remove(partition);
 
         // A state machine's successor gets the whole state from the leader's memory.
         let has_successor = successor == Successor::Here && !partition.topic.holds_state();

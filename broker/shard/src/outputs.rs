@@ -180,7 +180,7 @@ impl Shard {
             self.change(partition, MetaField::HardState { term, vote });
         }
         let Some(open) = self.logs.get_mut(&partition) else { return Ok(()) };
-        if self.repairs.is_reopening(&partition) {
+        if self.repairs.is_reopening(partition) {
             return Ok(());
         }
         if hard_state.is_some() {

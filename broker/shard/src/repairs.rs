@@ -17,10 +17,10 @@ mod lending;
 mod peer_check;
 mod quarantine;
 mod reporting;
+mod state;
 mod verdict;
 mod verification;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId};
@@ -35,7 +35,7 @@ pub(super) use self::last_resort::lend_discarded;
 pub(super) use self::lending::Lending;
 pub(super) use self::peer_check::PeerCheck;
 pub(super) use self::reporting::offsets;
-use self::verdict::Verdict;
+pub(super) use self::state::Repairs;
 pub(super) use self::verification::ByteCounter;
 use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
@@ -50,35 +50,6 @@ pub enum RepairStep {
     Worked { partition: PartitionId, number: u64, progress: io::Result<Box<Progress>> },
     /// The response to another replica has been read; `None` if that failed.
     Lent { partition: PartitionId, to: ReplicaId, wanted: peer::Entries, message: Option<Box<peer::Message>> },
-}
-
-/// The repairs of a shard.
-#[derive(Default)]
-pub(super) struct Repairs {
-    running: BTreeMap<PartitionId, (Repair, Waits)>,
-    last_number: u64,
-    /// Logs whose cancelled repair is still writing its file on another thread.
-    cancelled: BTreeSet<PartitionId>,
-    /// Logs that are about to be opened again.
-    reopening: BTreeMap<PartitionId, quarantine::Reopening>,
-    /// Quarantined logs whose replacement has been requested.
-    irreparable: BTreeSet<PartitionId>,
-    /// Logs whose last repair has failed on this disk.
-    failures: BTreeMap<PartitionId, failures::Failure>,
-    /// Logs in which no loss entries may be written, because a later start might still find the damaged entries.
-    unread: BTreeSet<PartitionId>,
-    /// Logs whose last verdict was [`Verdict::NeededBy`] a replica.
-    needed_by: BTreeMap<PartitionId, ReplicaId>,
-    /// Logs whose last verdicts were [`Verdict::Wait`], with the tick of the first of them.
-    waiting_since: BTreeMap<PartitionId, u64>,
-    /// Logs that a recovery will keep.
-    orders: BTreeMap<PartitionId, final_repair::Order>,
-    /// Logs whose replicas report that a recovery must wait for them, or that it need not because they have failed.
-    reported_pending: BTreeSet<PartitionId>,
-    /// The replicas for which a response is being read.
-    lending: BTreeSet<(PartitionId, ReplicaId)>,
-    /// The last reported description of each log's damage.
-    reported: BTreeMap<PartitionId, String>,
 }
 
 /// A repair under way.
@@ -106,66 +77,11 @@ enum Waits {
     Place(Built),
 }
 
-impl Repairs {
-    /// Called when a log is closed to be opened again.
-    pub(super) fn cancel(&mut self, partition: &PartitionId) {
-        if let Some((_, Waits::Work)) = self.running.remove(partition) {
-            self.cancelled.insert(*partition);
-        }
-        self.irreparable.remove(partition);
-        self.unread.remove(partition);
-        self.needed_by.remove(partition);
-        self.waiting_since.remove(partition);
-    }
-
-    /// Called when a log is deleted or replaced, or cannot be opened.
-    pub(super) fn remove(&mut self, partition: &PartitionId) {
-        self.cancel(partition);
-        self.reopening.remove(partition);
-        self.failures.remove(partition);
-        self.orders.remove(partition);
-    }
-
-    /// Whether the log's replica has stopped, so that its remaining entries must not be written.
-    pub(super) fn is_reopening(&self, partition: &PartitionId) -> bool {
-        self.reopening.contains_key(partition)
-    }
-
-    fn note_verdict(&mut self, partition: PartitionId, verdict: Verdict, tick: u64) {
-        if verdict == Verdict::Wait {
-            self.waiting_since.entry(partition).or_insert(tick);
-        } else {
-            self.waiting_since.remove(&partition);
-        }
-
-        match verdict {
-            Verdict::NeededBy(replica) => self.needed_by.insert(partition, replica),
-            _ => self.needed_by.remove(&partition),
-        };
-    }
-
-    fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
-    }
-
-    /// Identifies a request to other replicas. A response to an earlier process must not match.
-    pub(super) fn next_request(&mut self, now: Now) -> u64 {
-        (now.wall_ms.cast_unsigned() << 20 ^ self.next_number()).max(1)
-    }
-
-    /// The repair with this number, unless another one has begun since.
-    fn take(&mut self, partition: PartitionId, number: u64) -> Option<(Repair, Waits)> {
-        self.running.get(&partition).filter(|(repair, _)| repair.number == number)?;
-        self.running.remove(&partition)
-    }
-}
-
 impl Shard {
     /// Called once a second: begins waiting repairs, and goes on without replicas that do not respond.
     pub(super) fn look_for_damage(&mut self, now: Now) {
-        let mut all: BTreeSet<PartitionId> =
-            self.repairs.reported.keys().chain(self.repairs.running.keys()).copied().collect();
+        self.repairs.forget_idle();
+        let mut all = self.repairs.matching(|state| state.reported.is_some() || state.running.is_some());
         for (partition, open) in self.logs.iter() {
             if open.log.is_damaged() || open.log.has_damaged_clean_files() {
                 all.insert(*partition);
@@ -174,16 +90,16 @@ impl Shard {
         self.expire_failures();
         self.look_at_final_repairs(now, &all);
         for partition in all {
-            match self.repairs.running.get(&partition) {
+            match &self.repairs.state(partition).running {
                 Some((_, Waits::Entries(fetch))) if fetch.due <= self.ticks => self.ask_next(now, partition),
                 Some(_) => {}
                 None => self.begin_repair(now, partition),
             }
-            if !self.repairs.running.contains_key(&partition) && !self.repairs.is_reopening(&partition) {
+            if !self.repairs.is_busy(partition) {
                 self.look_at_failure(now, partition);
             }
             // Without a running repair, the first commit and the repair may wait for each other.
-            if !self.repairs.running.contains_key(&partition) && self.is_blocked_leader(partition) {
+            if self.repairs.state(partition).running.is_none() && self.is_blocked_leader(partition) {
                 mark!("quarantine: damage keeps a new leader from committing");
                 self.begin_quarantine(now, partition);
             }
@@ -207,7 +123,7 @@ impl Shard {
                 self.look_at_cleaning(now, partition);
             }
             RepairStep::Worked { partition, number, progress } => {
-                self.repairs.cancelled.remove(&partition);
+                self.repairs.state(partition).is_cancelled = false;
                 if let Some((repair, _)) = self.repairs.take(partition, number) {
                     self.worked(now, partition, repair, progress.map(|progress| *progress));
                 }
@@ -221,7 +137,7 @@ impl Shard {
     pub(super) fn repair_message(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
         match message.wanted {
             Some(wanted) => self.lend(now, partition, &message, wanted),
-            None if self.repairs.is_reopening(&partition) => {}
+            None if self.repairs.is_reopening(partition) => {}
             None => {
                 if !self.note_peer_state(partition, &message)
                     && !self.discards.note_peer_state(partition, &message)
@@ -234,7 +150,7 @@ impl Shard {
 
     /// Begins with the first damaged stretch of a log, unless a repair is under way there.
     fn begin_repair(&mut self, now: Now, partition: PartitionId) {
-        if self.repairs.running.contains_key(&partition) || self.repairs.is_reopening(&partition) {
+        if self.repairs.is_busy(partition) {
             return;
         }
         let is_final = self.is_closed_sole_replica(partition);
@@ -251,7 +167,7 @@ impl Shard {
         let Some(stretch) = found else { return };
         let first_damaged = open.log.damaged_indexes().first().copied().unwrap_or_default();
         // The new file has the same name as that of an earlier attempt.
-        if self.repairs.cancelled.contains(&partition) || self.has_job_of(Owner::Unfinished(partition)) {
+        if self.repairs.state(partition).is_cancelled || self.has_job_of(Owner::Unfinished(partition)) {
             return;
         }
         let number = self.repairs.next_number();
@@ -267,7 +183,7 @@ impl Shard {
 
     /// A closed replica is not repaired. If there is no other, it still serves reads, which must not wait.
     pub(super) fn is_closed_sole_replica(&self, partition: PartitionId) -> bool {
-        if self.node.probe(partition).is_some() || self.repairs.is_reopening(&partition) {
+        if self.node.probe(partition).is_some() || self.repairs.is_reopening(partition) {
             return false;
         }
         let peers = self.node.repair_peers(partition);
@@ -278,7 +194,7 @@ impl Shard {
         repair.history.begin_attempt();
         let producers = repair.start.as_deref().and_then(producers_of);
         self.work_on(partition, Work::Repair { number: repair.number, stretch: repair.stretch, producers });
-        self.repairs.running.insert(partition, (repair, Waits::Work));
+        self.repairs.run(partition, repair, Waits::Work);
     }
 
     fn worked(
@@ -299,13 +215,13 @@ impl Shard {
             Ok(Progress::Built(built)) => match &repair.start {
                 Some(start) => {
                     self.job(Owner::Install(partition, repair.number), open.producers_job(partition, start));
-                    self.repairs.running.insert(partition, (repair, Waits::Producers(built)));
+                    self.repairs.run(partition, repair, Waits::Producers(built));
                 }
                 None => self.install(partition, repair, built),
             },
             Ok(Progress::Whole) => {
                 open.log.is_whole(&stretch);
-                self.repairs.failures.remove(&partition);
+                self.repairs.state(partition).failure = None;
                 self.mended(now, partition);
             }
             Ok(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
@@ -333,7 +249,7 @@ impl Shard {
                 tracing::error!(partition = %place, segment, "cannot rebuild a segment whose damaged records no other replica has: part of it is unreadable, \
                      or a file with another name has its header; fix the disk or move that file away, then \
                      restart the broker");
-                self.repairs.unread.insert(partition);
+                self.repairs.state(partition).is_unread = true;
                 if open.meta.can_be_quarantined(partition) {
                     open.log.put_off(&stretch, self.ticks + REPAIR_AGAIN_TICKS);
                     self.fail_final_repair(partition, "part of a segment cannot be read");
@@ -356,7 +272,7 @@ impl Shard {
         run: (Index, Index),
     ) {
         let fetch = self.new_fetch(now, rebuild, run);
-        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
+        self.repairs.run(partition, repair, Waits::Entries(fetch));
         self.ask_next(now, partition);
     }
 
@@ -374,14 +290,14 @@ impl Shard {
             self.discard(partition, what, Provenance::Committed(Index(start.index)));
         }
         self.job(Owner::Install(partition, repair.number), job);
-        self.repairs.running.insert(partition, (repair, Waits::Place(built)));
+        self.repairs.run(partition, repair, Waits::Place(built));
     }
 
     pub(super) fn repair_job_done(&mut self, now: Now, partition: PartitionId, number: u64, done: &JobDone) {
         let Some((repair, waits)) = self.repairs.take(partition, number) else { return };
         let Some(open) = self.logs.get_mut(&partition) else { return };
         if matches!((done, &waits), (JobDone::Done, Waits::Place(_))) {
-            self.repairs.failures.remove(&partition);
+            self.repairs.state(partition).failure = None;
         }
         match (done, waits) {
             (JobDone::Done, Waits::Producers(built)) => self.install(partition, repair, built),
@@ -447,10 +363,10 @@ impl Shard {
         let damaged = self.logs.iter().filter(|(_, open)| open.log.is_damaged());
         damaged.for_each(|(_, open)| open.log.try_repairs_again());
 
-        for (partition, (_, waits)) in &mut self.repairs.running {
-            if let Waits::Entries(fetch) = waits {
+        for (partition, state) in self.repairs.iter_mut() {
+            if let Some((_, Waits::Entries(fetch))) = &mut state.running {
                 // A start corrects a byte of a header, so that broker may now have an entry that it has reported as damaged.
-                fetch.forget_responses(|replica| self.node.home_of(*partition, replica) == Some(peer));
+                fetch.forget_responses(|replica| self.node.home_of(partition, replica) == Some(peer));
                 fetch.end_pause(self.ticks);
             }
         }

@@ -75,7 +75,7 @@ impl Shard {
         let Some(meta) = open.or(closed).or(moving).or(reopening) else { return };
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
-        self.repairs.remove(&partition);
+        self.repairs.remove(partition);
         let taking_over = TakeOver { successor, adopted, meta, recorded: None };
         self.logs.set(partition, LogState::TakingOver(Box::new(taking_over)));
         self.continue_take_over(now, partition);

@@ -48,16 +48,18 @@ impl Failure {
 }
 
 impl Repairs {
+    pub(super) fn failure(&self, partition: PartitionId) -> Option<&Failure> {
+        self.get(partition)?.failure.as_ref()
+    }
+
     /// Whether the last attempt to repair a log has failed on this disk.
     pub(crate) fn has_failed(&self, partition: PartitionId) -> bool {
-        self.failures.contains_key(&partition)
+        self.failure(partition).is_some()
     }
 
     /// Whether the reason was a lack of space.
     pub(crate) fn lacks_room(&self, partition: PartitionId) -> bool {
-        self.failures
-            .get(&partition)
-            .is_some_and(|failure| failure.error.kind() == io::ErrorKind::StorageFull)
+        self.failure(partition).is_some_and(|failure| failure.error.kind() == io::ErrorKind::StorageFull)
     }
 }
 
@@ -78,7 +80,7 @@ impl Shard {
 
         self.fail_final_repair(partition, &error.to_string());
         let request = self.repairs.next_request(now);
-        let failure = match self.repairs.failures.remove(&partition) {
+        let failure = match self.repairs.state(partition).failure.take() {
             Some(earlier) => Failure { error, last_tick: self.ticks, ..earlier },
             None => Failure {
                 error,
@@ -87,12 +89,12 @@ impl Shard {
                 peers: PeerCheck::new(request),
             },
         };
-        self.repairs.failures.insert(partition, failure);
+        self.repairs.state(partition).failure = Some(failure);
     }
 
     /// Called once a second, unless an attempt is running: acts on the last responses, and sends the next requests.
     pub(super) fn look_at_failure(&mut self, now: Now, partition: PartitionId) {
-        let Some(failure) = self.repairs.failures.get_mut(&partition) else { return };
+        let Some(failure) = self.repairs.state(partition).failure.as_mut() else { return };
         let Some(open) = self.logs.get(&partition).filter(|open| open.meta.can_be_quarantined(partition))
         else {
             return;
@@ -124,12 +126,13 @@ impl Shard {
 
     /// Forgets failures that have not recurred.
     pub(super) fn expire_failures(&mut self) {
-        let ticks = self.ticks;
-        self.repairs.failures.retain(|_, failure| ticks <= failure.last_tick + REPAIR_FAILURE_EXPIRY_TICKS);
+        for (_, state) in self.repairs.iter_mut() {
+            state.failure.take_if(|failure| self.ticks > failure.last_tick + REPAIR_FAILURE_EXPIRY_TICKS);
+        }
     }
 
     /// Handles a response to a request of [`Shard::look_at_failure`]. Returns whether the message was one.
     pub(super) fn note_peer_state(&mut self, partition: PartitionId, message: &peer::Message) -> bool {
-        self.repairs.failures.get_mut(&partition).is_some_and(|failure| failure.peers.note(message))
+        self.repairs.state(partition).failure.as_mut().is_some_and(|failure| failure.peers.note(message))
     }
 }

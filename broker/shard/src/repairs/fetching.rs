@@ -106,10 +106,10 @@ impl Shard {
     }
 
     fn take_fetch(&mut self, partition: PartitionId) -> Option<(Repair, Fetch)> {
-        match self.repairs.running.remove(&partition)? {
+        match self.repairs.state(partition).running.take()? {
             (repair, Waits::Entries(fetch)) => Some((repair, fetch)),
-            other => {
-                self.repairs.running.insert(partition, other);
+            (repair, waits) => {
+                self.repairs.run(partition, repair, waits);
                 None
             }
         }
@@ -118,7 +118,9 @@ impl Shard {
     /// Asks the next replica, or decides what follows if there is none.
     pub(super) fn ask_next(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get(&partition) else { return drop(self.take_fetch(partition)) };
-        let Some((repair, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else { return };
+        let Some((repair, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else {
+            return;
+        };
         fetch.is_paused = false;
         let peers = self.node.repair_peers(partition);
         let (first, last) = fetch.run;
@@ -145,7 +147,7 @@ impl Shard {
     /// Handles a response, even a late one.
     pub(super) fn fetched(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
         let Some(open) = self.logs.get(&partition) else { return };
-        let Some((repair, waits)) = self.repairs.running.get_mut(&partition) else { return };
+        let Some((repair, waits)) = &mut self.repairs.state(partition).running else { return };
         let Waits::Entries(fetch) = waits else { return };
         let from = ReplicaId(message.from);
         // Release 0.6.0 sends no details, so nothing that it lacks may count towards a loss: it counts as silent.
@@ -215,7 +217,7 @@ impl Shard {
             return self.replace_with_snapshot(now, partition, &repair.stretch);
         }
         let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
-        self.repairs.note_verdict(partition, verdict, self.ticks);
+        self.repairs.state(partition).note_verdict(verdict, self.ticks);
         // The earliest start keeps the most entries here.
         let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
         let usable = starts.filter(|start| start.index >= fetch.run.0.0 && open.can_adopt(start));
@@ -230,7 +232,7 @@ impl Shard {
         if let Some(start) = start.filter(|_| is_quarantined) {
             return self.adopt_start(now, partition, repair, fetch.rebuild.as_deref(), start);
         }
-        if is_quarantined && verdict != Verdict::Replace && self.repairs.final_sources(&partition).is_some() {
+        if is_quarantined && verdict != Verdict::Replace && self.repairs.final_sources(partition).is_some() {
             return self.end_final_pass(partition, repair, fetch);
         }
         if let Verdict::LostTo(last) = verdict
@@ -264,7 +266,7 @@ impl Shard {
 
     /// Gives up the entries that every source of a final repair lacks.
     fn end_final_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
-        let sources = self.repairs.final_sources(&partition).unwrap_or_default();
+        let sources = self.repairs.final_sources(partition).unwrap_or_default();
         if let Some(silent) = sources.iter().copied().find(|source| !fetch.responses.contains_key(source)) {
             if self.ticks > fetch.began + FINAL_REPAIR_SILENCE_TICKS {
                 self.fail_final_repair(
@@ -296,20 +298,20 @@ impl Shard {
 
         let number = repair.number;
         let lost = repair.history.lost_entries(&open.log, range);
-        let work = if open.log.is_quarantined() && self.repairs.final_sources(&partition).is_some() {
+        let work = if open.log.is_quarantined() && self.repairs.final_sources(partition).is_some() {
             Work::GiveUp { number, rebuild, lost }
         } else {
             Work::GoOnWithout { number, rebuild, lost }
         };
         self.work_on(partition, work);
-        self.repairs.running.insert(partition, (repair, Waits::Work));
+        self.repairs.run(partition, repair, Waits::Work);
     }
 
     /// Asks the silent replicas again within a second.
     fn repeat_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
         fetch.asked.clear();
         fetch.due = self.ticks;
-        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
+        self.repairs.run(partition, repair, Waits::Entries(fetch));
     }
 
     /// Schedules the next pass. A new repair would first have to read the whole segment again.
@@ -330,7 +332,7 @@ impl Shard {
             }
             if let Some(rebuild) = fetch.rebuild.take_if(|rebuild| rebuild.has_progress()) {
                 self.work_on(partition, Work::FinishPartly { number: repair.number, rebuild });
-                self.repairs.running.insert(partition, (repair, Waits::Work));
+                self.repairs.run(partition, repair, Waits::Work);
                 return;
             }
         }
@@ -351,6 +353,6 @@ impl Shard {
             open.log.put_off(&repair.stretch, self.ticks + pause);
             return self.remove_unfinished(partition, fetch.rebuild.as_deref());
         }
-        self.repairs.running.insert(partition, (repair, Waits::Entries(fetch)));
+        self.repairs.run(partition, repair, Waits::Entries(fetch));
     }
 }

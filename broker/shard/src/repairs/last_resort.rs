@@ -54,7 +54,7 @@ impl Shard {
     /// Called when every replica has been asked about its current log. Returns whether the fetch waits for discarded logs.
     pub(super) fn search_discarded(&mut self, now: Now, partition: PartitionId) -> bool {
         let Some(open) = self.logs.get(&partition) else { return false };
-        let Some((repair, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else {
+        let Some((repair, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else {
             return false;
         };
         if !fetch.can_use_entries() || !repair.history.accepts_discarded() {
@@ -91,7 +91,7 @@ impl Shard {
         (own, wanted): (ReplicaId, peer::Entries),
         message: Option<Box<peer::Message>>,
     ) {
-        let Some((_, Waits::Entries(fetch))) = self.repairs.running.get_mut(&partition) else { return };
+        let Some((_, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else { return };
         if fetch.request != wanted.request {
             return;
         }

@@ -54,7 +54,7 @@ impl Shard {
     /// The latest usable start that the other replicas have reported since a repair of this quarantined log has failed.
     pub(super) fn latest_start(&self, partition: PartitionId) -> Option<Snapshot> {
         let open = self.logs.get(&partition).filter(|open| open.log.is_quarantined())?;
-        let responses = self.repairs.failures.get(&partition)?.responses();
+        let responses = self.repairs.failure(partition)?.responses();
         let starts = responses.values().filter_map(|response| response.start.as_ref());
         // Records that the others have compacted or evicted may have no other intact copy.
         let trimmed = starts.filter(|start| start.next_offset <= start.log_start && open.can_adopt(start));

@@ -51,7 +51,7 @@ impl Shard {
 
         let to = ReplicaId(request.from);
         // The scan of a damaged segment can take longer than the requester waits before it asks again. Its response follows.
-        if self.repairs.lending.contains(&(partition, to)) {
+        if self.repairs.state(partition).borrowers.contains(&to) {
             return;
         }
         if wanted.discarded {
@@ -61,20 +61,20 @@ impl Shard {
             else {
                 return self.respond_unknown(now, partition, to, wanted);
             };
-            self.repairs.lending.insert((partition, to));
+            self.repairs.state(partition).borrowers.insert(to);
             return self.work_on(partition, Work::LendDiscarded { to, wanted, logs });
         }
         let Some(mut lending) = self.prepare_lending(partition, wanted) else {
             return self.respond_unknown(now, partition, to, wanted);
         };
         lending.verification = request.verification.as_deref().copied();
-        self.repairs.lending.insert((partition, to));
+        self.repairs.state(partition).borrowers.insert(to);
         self.work_on(partition, Work::Lend { to, wanted, lending: Box::new(lending) });
     }
 
     /// `None` if the log is not open, or the entry is being written or deleted.
     fn prepare_lending(&self, partition: PartitionId, wanted: peer::Entries) -> Option<Lending> {
-        let open = self.logs.get(&partition).filter(|_| !self.repairs.is_reopening(&partition))?;
+        let open = self.logs.get(&partition).filter(|_| !self.repairs.is_reopening(partition))?;
         let probe = self.node.probe(partition);
         let first = Index(wanted.first);
         let commit = probe.as_ref().map_or(open.meta.known_commit(), |probe| probe.commit);
@@ -114,7 +114,7 @@ impl Shard {
         if self.logs.get(&partition).is_some_and(|open| open.meta.replica_id == to.0) {
             return self.own_discarded_searched(now, partition, (to, wanted), message);
         }
-        self.repairs.lending.remove(&(partition, to));
+        self.repairs.state(partition).borrowers.remove(&to);
         let Some(message) = message else { return self.respond_unknown(now, partition, to, wanted) };
 
         // A segment that retention has deleted meanwhile looks damaged, and that must not count towards a loss.

@@ -25,12 +25,12 @@ impl Shard {
         recovered: &mut Recovered,
     ) {
         recovered.log.note_holes(&recovered.holes);
-        let known = self.repairs.reopening.remove(&partition);
+        let known = self.repairs.state(partition).reopening.take();
         let is_mark_exact = known.is_some() || recovered.is_mark_exact;
         if let Some(Reopening { previous: Some(previous), repaired, .. }) = &known {
             recovered.log.inherit_damage(previous, repaired.as_ref());
         }
-        if self.repairs.final_sources(&partition).is_some() {
+        if self.repairs.final_sources(partition).is_some() {
             // It stays out of Raft after its repair too. Otherwise the others might elect a leader just before the recovery.
             recovered.log.quarantine_for_recovery();
         } else if known.is_some_and(|known| known.leaves_raft) || recovered.needs_quarantine(meta) {
@@ -81,7 +81,7 @@ impl Shard {
         leaves_raft: bool,
     ) {
         let previous = self.logs.get(&partition).map(|open| open.log.reader());
-        self.repairs.reopening.insert(partition, Reopening { previous, repaired, leaves_raft });
+        self.repairs.state(partition).reopening = Some(Reopening { previous, repaired, leaves_raft });
         // With an exact durable mark, the opening cannot take a damaged entry for a torn write.
         if let Some(open) =
             self.logs.get(&partition).filter(|open| open.log.synced().0 > open.meta.durable_index)
@@ -95,14 +95,14 @@ impl Shard {
     }
 
     pub(super) fn request_replacement(&mut self, now: Now, partition: PartitionId, is_requested: bool) {
+        let was_requested =
+            std::mem::replace(&mut self.repairs.state(partition).is_irreparable, is_requested);
         if is_requested {
             mark!("quarantine: an irreparable replica is replaced");
             let topic = self.logs.topic(&partition).name;
-            if self.repairs.irreparable.insert(partition) {
+            if !was_requested {
                 tracing::warn!(%partition, %topic, "the damaged replica cannot be repaired, and is replaced with a copy of the intact ones");
             }
-        } else {
-            self.repairs.irreparable.remove(&partition);
         }
         self.log_event(now, partition, LogEvent::Irreparable(is_requested));
     }

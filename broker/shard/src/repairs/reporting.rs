@@ -4,6 +4,7 @@ use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_log::{Built, OffsetRange, Stretch};
 
 use super::Repairs;
+use super::verdict::Wait;
 use crate::limits::REPAIR_RETRY_TICKS;
 use crate::{OpenLog, Shard, ShardEffect};
 
@@ -16,7 +17,7 @@ const UNREAD_SEGMENT: &str = "part of a segment is unreadable, or another file h
 impl Repairs {
     /// Makes the next report of a log count as a change.
     pub(crate) fn report_again(&mut self, partition: PartitionId) {
-        if let Some(text) = self.reported.get_mut(&partition) {
+        if let Some(text) = &mut self.state(partition).reported {
             text.clear();
         }
     }
@@ -25,20 +26,19 @@ impl Repairs {
 impl Shard {
     /// Reports the damage of a log, if it has changed.
     pub(crate) fn tell_damage(&mut self, partition: PartitionId) {
-        if self.repairs.reopening.contains_key(&partition) {
+        if self.repairs.is_reopening(partition) {
             return;
         }
         let text = self.logs.get(&partition).and_then(|open| self.describe_damage(partition, open));
-        if self.repairs.reported.get(&partition) == text.as_ref() {
+        let state = self.repairs.state(partition);
+        if state.reported == text {
             return;
         }
-        if let Some(text) = &text {
-            self.repairs.reported.insert(partition, text.clone());
-        } else {
-            self.repairs.reported.remove(&partition);
-            self.repairs.unread.remove(&partition);
-            self.repairs.needed_by.remove(&partition);
-            self.repairs.waiting_since.remove(&partition);
+
+        state.reported.clone_from(&text);
+        if text.is_none() {
+            state.is_unread = false;
+            state.wait = None;
         }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
@@ -62,13 +62,14 @@ impl Shard {
         if unavailable.is_empty() {
             unavailable = log.unavailable();
         }
-        Some(if self.repairs.irreparable.contains(&partition) {
+        let state = self.repairs.get(partition);
+        Some(if state.is_some_and(|state| state.is_irreparable) {
             format!(
                 "{damaged} on this disk are damaged: the replica is being replaced with a copy of the intact ones"
             )
-        } else if let Some(failure) = self.repairs.failures.get(&partition) {
+        } else if let Some(failure) = self.repairs.failure(partition) {
             format!("{damaged} on this disk are damaged, and {}", failure.describe())
-        } else if self.repairs.unread.contains(&partition) {
+        } else if state.is_some_and(|state| state.is_unread) {
             format!("{damaged} on this disk are damaged, and no other replica has a copy: {UNREAD_SEGMENT}")
         } else if let Some(node) = self.lagging_node(partition) {
             format!(
@@ -104,15 +105,14 @@ impl Shard {
 
     /// Whether a repair has waited for a while. Two damaged replicas with diverged logs can wait for each other.
     fn is_repair_stalled(&self, partition: PartitionId) -> bool {
-        self.repairs
-            .waiting_since
-            .get(&partition)
-            .is_some_and(|since| self.ticks >= since + REPAIR_RETRY_TICKS)
+        let wait = self.repairs.get(partition).and_then(|state| state.wait);
+        wait.is_some_and(|(_, since)| self.ticks >= since + REPAIR_RETRY_TICKS)
     }
 
     /// The broker whose replica keeps loss entries from being written.
     fn lagging_node(&self, partition: PartitionId) -> Option<NodeId> {
-        self.node.home_of(partition, *self.repairs.needed_by.get(&partition)?)
+        let (Wait::NeededBy(replica), _) = self.repairs.get(partition)?.wait? else { return None };
+        self.node.home_of(partition, replica)
     }
 
     /// What an operator can do for a replica that waits for the others.

@@ -16,9 +16,24 @@ pub(super) enum Verdict {
     Replace,
     /// Every replica lacks the entries up to this one.
     LostTo(Index),
+    Wait(Wait),
+}
+
+/// Why a repair waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wait {
+    /// There is no other replica.
+    Alone,
+    /// A majority never had the entries, so they are not committed. This replica is replaced once those replicas are intact.
+    Uncommitted,
+    /// A broker is down, or the catalog has not caught up.
+    BrokerDown,
+    /// This replica has not said whether it has the entries.
+    Silent(ReplicaId),
+    /// This replica has deleted the entries, but its log start cannot be adopted.
+    Deleted(ReplicaId),
     /// Every replica lacks the entries, but they may include a change of the voters that this replica has not applied.
     NeededBy(ReplicaId),
-    Wait,
 }
 
 /// The requested range includes both ends.
@@ -28,24 +43,25 @@ pub(super) fn verdict(
     responses: &Responses,
     (first, mut last): (Index, Index),
 ) -> Verdict {
-    let newest = with_newer_voters(meta, responses);
     let voters = newest_voters(meta, responses);
-    if is_intact_majority(meta, responses, |_| true) {
-        return Verdict::Replace;
-    }
-    // Entries that a majority never had are not committed. This replica is replaced once those replicas are intact.
     let never_had =
         |_, response: &RepairResponse| response.lack() == Lack::NotReached && response.certain_end;
-    if !peers.is_complete() || meta.is_alone() || is_majority(&voters, responses, never_had) {
-        return Verdict::Wait;
+    let table = [
+        is_intact_majority(meta, responses, |_| true).then_some(Verdict::Replace),
+        meta.is_alone().then_some(Verdict::Wait(Wait::Alone)),
+        is_majority(&voters, responses, never_had).then_some(Verdict::Wait(Wait::Uncommitted)),
+        (!peers.is_complete()).then_some(Verdict::Wait(Wait::BrokerDown)),
+        peers.up.iter().find_map(|replica| doubt(*replica, responses, first)).map(Verdict::Wait),
+    ];
+    if let Some(verdict) = table.into_iter().flatten().next() {
+        return verdict;
     }
+
     let mut oldest_voters = (meta.applied, ReplicaId(meta.replica_id));
     for replica in &peers.up {
-        let Some(response) = responses.get(replica) else { return Verdict::Wait };
-        match response.lack() {
-            Lack::Damaged if response.damaged_to >= first.0 => last = last.min(Index(response.damaged_to)),
-            Lack::NotReached => {}
-            Lack::Damaged | Lack::Deleted | Lack::Unspecified => return Verdict::Wait,
+        let response = &responses[replica];
+        if response.lack() == Lack::Damaged {
+            last = last.min(Index(response.damaged_to));
         }
         // A replica without a log applies no change: it leaves, or begins with a snapshot.
         let knows_voters = response.voters.as_ref().is_some_and(|it| !it.voters.is_empty());
@@ -54,11 +70,23 @@ pub(super) fn verdict(
         }
     }
     // Loss entries must not hide a change of the voters from a replica that has yet to apply it.
+    let newest = with_newer_voters(meta, responses);
     let newest_voters = newest.map_or(meta.applied, |response| response.voters_index);
     if newest_voters >= first.0 && oldest_voters.0 < newest_voters.min(last.0) {
-        return Verdict::NeededBy(oldest_voters.1);
+        return Verdict::Wait(Wait::NeededBy(oldest_voters.1));
     }
     Verdict::LostTo(last)
+}
+
+/// `None` if a replica has confirmed that it lacks an entry.
+fn doubt(replica: ReplicaId, responses: &Responses, index: Index) -> Option<Wait> {
+    let Some(response) = responses.get(&replica) else { return Some(Wait::Silent(replica)) };
+    match response.lack() {
+        Lack::Damaged if response.damaged_to >= index.0 => None,
+        Lack::NotReached => None,
+        Lack::Deleted => Some(Wait::Deleted(replica)),
+        Lack::Damaged | Lack::Unspecified => Some(Wait::Silent(replica)),
+    }
 }
 
 /// Whether the other replicas that are intact and that count are a majority of the voters.
@@ -125,10 +153,12 @@ mod tests {
     fn only_entries_that_every_replica_lacks_are_lost() {
         let all = [response(Lack::Damaged), response(Lack::NotReached)];
         assert_eq!(judge(&all, true), Verdict::LostTo(Index(35)));
-        assert_eq!(judge(&all, false), Verdict::Wait, "there may be another replica");
-        assert_eq!(judge(&all[..1], true), Verdict::Wait, "one is silent");
-        for lack in [Lack::Deleted, Lack::Unspecified] {
-            assert_eq!(judge(&[response(Lack::Damaged), response(lack)], true), Verdict::Wait);
+        assert_eq!(judge(&all, false), Verdict::Wait(Wait::BrokerDown), "there may be another replica");
+        assert_eq!(judge(&all[..1], true), Verdict::Wait(Wait::Silent(ReplicaId(3))));
+        for (lack, wait) in
+            [(Lack::Deleted, Wait::Deleted(ReplicaId(3))), (Lack::Unspecified, Wait::Silent(ReplicaId(3)))]
+        {
+            assert_eq!(judge(&[response(Lack::Damaged), response(lack)], true), Verdict::Wait(wait));
         }
     }
 
@@ -137,12 +167,15 @@ mod tests {
         let behind = response(Lack::NotReached);
         assert_eq!(judge(&[behind.clone(), response(Lack::Unspecified)], true), Verdict::Replace);
         let damaged_elsewhere = RepairResponse { intact: false, ..behind.clone() };
-        assert_eq!(judge(&[behind, damaged_elsewhere], true), Verdict::Wait);
+        assert_eq!(judge(&[behind, damaged_elsewhere], true), Verdict::Wait(Wait::Uncommitted));
     }
 
     #[test]
     fn a_change_of_the_voters_that_a_replica_needs_is_not_given_up() {
         let changed = RepairResponse { voters_index: 33, ..response(Lack::Damaged) };
-        assert_eq!(judge(&[changed, response(Lack::NotReached)], true), Verdict::NeededBy(ReplicaId(1)));
+        assert_eq!(
+            judge(&[changed, response(Lack::NotReached)], true),
+            Verdict::Wait(Wait::NeededBy(ReplicaId(1)))
+        );
     }
 }

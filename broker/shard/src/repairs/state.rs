@@ -1,0 +1,138 @@
+//! What a shard knows about the repair of each partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_node::Now;
+
+use super::failures::Failure;
+use super::final_repair::Order;
+use super::quarantine::Reopening;
+use super::verdict::{Verdict, Wait};
+use super::{Repair, Waits};
+
+/// The repairs of a shard.
+#[derive(Default)]
+pub(crate) struct Repairs {
+    /// Only partitions with damage, and those that lend entries, are here for longer than a second.
+    partitions: BTreeMap<PartitionId, RepairState>,
+    last_number: u64,
+}
+
+#[derive(Default)]
+pub(super) struct RepairState {
+    pub(super) running: Option<(Repair, Waits)>,
+    /// Whether a cancelled repair is still writing its file on another thread.
+    pub(super) is_cancelled: bool,
+    /// Set if the log is about to be opened again.
+    pub(super) reopening: Option<Reopening>,
+    /// Whether the replacement of the quarantined replica has been requested.
+    pub(super) is_irreparable: bool,
+    /// Set if the last repair has failed on this disk.
+    pub(super) failure: Option<Failure>,
+    /// Whether no loss entries may be written, because a later start might still find the damaged entries.
+    pub(super) is_unread: bool,
+    /// Why the repair waits, and the tick since which it has done so.
+    pub(super) wait: Option<(Wait, u64)>,
+    /// Set if a recovery will keep the log.
+    pub(super) order: Option<Order>,
+    /// Whether the replica reports that a recovery must wait for it, or that it need not because it has failed.
+    pub(super) is_reported_pending: bool,
+    /// The replicas for which a response is being read.
+    pub(super) borrowers: BTreeSet<ReplicaId>,
+    /// The last reported description of the damage.
+    pub(super) reported: Option<String>,
+}
+
+impl RepairState {
+    pub(super) fn note_verdict(&mut self, verdict: Verdict, tick: u64) {
+        let since = self.wait.map_or(tick, |(_, since)| since);
+        self.wait = match verdict {
+            Verdict::Wait(reason) => Some((reason, since)),
+            _ => None,
+        };
+    }
+
+    fn is_idle(&self) -> bool {
+        let has_work = self.running.is_some() || self.is_cancelled || !self.borrowers.is_empty();
+        let has_result =
+            self.failure.is_some() || self.wait.is_some() || self.is_irreparable || self.is_unread;
+        let is_reported = self.reported.is_some() || self.is_reported_pending;
+        !(has_work || has_result || is_reported || self.reopening.is_some() || self.order.is_some())
+    }
+}
+
+impl Repairs {
+    pub(super) fn get(&self, partition: PartitionId) -> Option<&RepairState> {
+        self.partitions.get(&partition)
+    }
+
+    pub(super) fn state(&mut self, partition: PartitionId) -> &mut RepairState {
+        self.partitions.entry(partition).or_default()
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (PartitionId, &mut RepairState)> {
+        self.partitions.iter_mut().map(|(partition, state)| (*partition, state))
+    }
+
+    /// The partitions whose state meets a condition.
+    pub(super) fn matching(&self, condition: impl Fn(&RepairState) -> bool) -> BTreeSet<PartitionId> {
+        self.partitions
+            .iter()
+            .filter(|(_, state)| condition(state))
+            .map(|(partition, _)| *partition)
+            .collect()
+    }
+
+    pub(super) fn forget_idle(&mut self) {
+        self.partitions.retain(|_, state| !state.is_idle());
+    }
+
+    /// Called when a log is closed to be opened again.
+    pub(crate) fn cancel(&mut self, partition: PartitionId) {
+        let Some(state) = self.partitions.get_mut(&partition) else { return };
+        state.is_cancelled |= matches!(state.running.take(), Some((_, Waits::Work)));
+        state.is_irreparable = false;
+        state.is_unread = false;
+        state.wait = None;
+    }
+
+    /// Called when a log is deleted or replaced, or cannot be opened.
+    pub(crate) fn remove(&mut self, partition: PartitionId) {
+        self.cancel(partition);
+
+        let Some(state) = self.partitions.get_mut(&partition) else { return };
+        state.reopening = None;
+        state.failure = None;
+        state.order = None;
+    }
+
+    /// Whether the log's replica has stopped, so that its remaining entries must not be written.
+    pub(crate) fn is_reopening(&self, partition: PartitionId) -> bool {
+        self.get(partition).is_some_and(|state| state.reopening.is_some())
+    }
+
+    /// Whether a repair is running, or the log is about to be opened again.
+    pub(super) fn is_busy(&self, partition: PartitionId) -> bool {
+        self.get(partition).is_some_and(|state| state.running.is_some() || state.reopening.is_some())
+    }
+
+    pub(super) fn run(&mut self, partition: PartitionId, repair: Repair, waits: Waits) {
+        self.state(partition).running = Some((repair, waits));
+    }
+
+    /// The repair with this number, unless another one has begun since.
+    pub(super) fn take(&mut self, partition: PartitionId, number: u64) -> Option<(Repair, Waits)> {
+        self.state(partition).running.take_if(|(repair, _)| repair.number == number)
+    }
+
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// Identifies a request to other replicas. A response to an earlier process must not match.
+    pub(crate) fn next_request(&mut self, now: Now) -> u64 {
+        (now.wall_ms.cast_unsigned() << 20 ^ self.next_number()).max(1)
+    }
+}
