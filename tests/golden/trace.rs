@@ -249,6 +249,10 @@ fn field(what: &MetaField) -> String {
             format!("log-start={} first-index={}", start.log_start, start.first_index)
         }
         MetaField::Durable { index, term } => format!("durable={index} of term {term}"),
+        MetaField::Terms(terms) => {
+            let terms: Vec<String> = terms.iter().map(|(index, term)| format!("{term} from {index}")).collect();
+            format!("terms=[{}]", terms.join(", "))
+        }
         MetaField::LowerDurable { index, term } => format!("durable lowered to {index} of term {term}"),
         MetaField::Indexed { index, term } => format!("indexed={index} of term {term}"),
         MetaField::Snapshot { index, term } => format!("snapshot={index} of term {term}"),

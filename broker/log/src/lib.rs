@@ -51,6 +51,7 @@ pub mod segment;
 mod shared;
 pub mod snapshot;
 mod sparse_ranges;
+mod terms;
 mod tiering;
 mod time_index;
 mod writer;

@@ -55,6 +55,9 @@ pub const SEGMENT_EMPTY_BYTES: u64 = 8 * 1024;
 /// The first size of a segment file that takes records; it grows by doubling.
 pub const SEGMENT_FIRST_BYTES: u64 = 64 * 1024;
 
+/// The terms of a log that its meta record lists, at about 5 bytes each. A record is written once a second while its log grows.
+pub const STORED_TERMS_MAX: usize = 64;
+
 /// Logs that are created together. The shard opens all of them in one pass, for which its other partitions wait.
 pub const LOGS_MADE_AT_ONCE: usize = 32;
 

@@ -122,6 +122,12 @@ pub struct PartitionMeta {
     /// for the current one. Release 0.7.0 ignores this.
     #[prost(uint64, tag = "30")]
     pub first_control: u64,
+    /// The entries at which the newest terms begin, up to the durable mark. Release 0.8.0 drops them when it changes the record.
+    #[prost(uint64, repeated, tag = "31")]
+    pub term_indexes: Vec<u64>,
+    /// Those terms.
+    #[prost(uint64, repeated, tag = "32")]
+    pub terms: Vec<u64>,
 }
 
 impl PartitionMeta {
@@ -265,6 +271,8 @@ pub enum MetaField {
         /// Its term.
         term: Term,
     },
+    /// See [`PartitionMeta::term_indexes`]; it waits for the next sync.
+    Terms(Vec<(Index, Term)>),
     /// A lower durable mark, before a truncation overwrites entries; durable.
     LowerDurable {
         /// The new index.
@@ -313,7 +321,7 @@ impl MetaField {
     /// Whether the round must sync the meta log for this change.
     pub fn must_sync(&self) -> bool {
         match self {
-            MetaField::Commit(_) | MetaField::Durable { .. } | MetaField::Closed => false,
+            MetaField::Commit(_) | MetaField::Terms(_) | MetaField::Durable { .. } | MetaField::Closed => false,
             MetaField::Created { .. }
             | MetaField::HardState { .. }
             | MetaField::Conf { .. }

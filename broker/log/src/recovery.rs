@@ -27,6 +27,7 @@ use super::pages::{From, Pages, is_bad_sector};
 use super::scan::ScanError;
 use super::segment::{Active, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::shared::{Segments, Shared};
+use super::terms::with_stored_terms;
 use super::writer::{Log, LogConfig, Mark, Next, Prepared};
 use super::{
     Entry, EntryEnd, FRAME_HEADER_BYTES, File, FrameHeader, Fs, Kind, OffsetRange, PartitionMeta,
@@ -363,7 +364,7 @@ fn assemble(
     let holes = [&fold.holes[..], &active.contents.holes].concat();
     let damage = damaged_offsets(&holes, start.log_start);
     let ranges = damage.ranges().to_vec();
-    let mut terms = with_snapshot_term([&fold.terms[..], &active.contents.terms].concat(), &holes, meta);
+    let mut terms = with_stored_terms([&fold.terms[..], &active.contents.terms].concat(), &holes, meta);
     let tip = active.contents.tip;
     let producers = active.contents.producers.batches();
     let segments = Segments { sealed: fold.sealed, active: active.live.clone(), log_start: start.log_start };
@@ -387,7 +388,7 @@ fn assemble(
         synced: tip.index,
         truncations: 0,
         terms: terms.clone(),
-        mark: Mark { recorded: Index(meta.durable_index), last_ms: 0, due: true },
+        mark: Mark { recorded: Index(meta.durable_index), last_ms: 0, due: true, stored_term: None },
         planned: None,
         start_changed: false,
         applied: start.first_index.prev(),
@@ -400,7 +401,8 @@ fn assemble(
         uses_journal: false,
         journaled: Default::default(),
         lost_end: fold.lost_end,
-        holes_at_opening: holes.clone(),
+        had_holes: !holes.is_empty(),
+        unknown_terms: holes.iter().copied().filter(|hole| !meta.has_terms_of(hole)).collect(),
         is_quarantined: false,
         future_dated: Default::default(),
     };
@@ -435,28 +437,6 @@ fn damaged_offsets(holes: &[Hole], log_start: Offset) -> Damage {
     holes.iter().filter_map(Hole::offsets).for_each(|range| damage.mark(range));
     damage.forget_before(log_start);
     damage
-}
-
-/// The entries of a hole are assumed to have the term before it. If a snapshot ends in the hole, it has the true term of that entry.
-/// Raft needs it: with a wrong one, this replica and the others would reject each other's appends for ever.
-fn with_snapshot_term(
-    mut terms: Vec<(Index, Term)>,
-    holes: &[Hole],
-    meta: &PartitionMeta,
-) -> Vec<(Index, Term)> {
-    let index = Index(meta.snapshot_index);
-    let term = Term(meta.snapshot_term);
-    if !holes.iter().any(|hole| (hole.first_index..=hole.last_index).contains(&index)) {
-        return terms;
-    }
-
-    let at = terms.partition_point(|(first, _)| *first <= index);
-    let assumed = terms[..at].last().map_or(Term(meta.prev_term), |(_, term)| *term);
-    if assumed < term {
-        terms.insert(at, (index, term));
-        terms.dedup_by_key(|(_, term)| *term);
-    }
-    terms
 }
 
 /// The segment after the newest one. If its first frame was torn or truncated, remains of others may follow.

@@ -14,7 +14,7 @@ mod sources;
 
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_broker_base::ids::{Index, Offset};
 
 pub(super) use self::damaged_entries::DamagedEntries;
 pub use self::lending::Loan;
@@ -174,24 +174,6 @@ impl Log {
         let mut damaged = self.shared.damaged_entries();
         damaged.give_up(stretch.base.index, stretch.goal.index, until);
         damaged.lose_all(inside)
-    }
-
-    /// The entries in this range, which includes both ends, each with its term.
-    pub fn with_terms(&self, (first, last): (Index, Index)) -> Vec<(Index, Term)> {
-        (first.0..=last.0).map(|index| (Index(index), self.term_of(Index(index)))).collect()
-    }
-
-    /// The term of the first entry at or after `index` whose term is known. In a hole, [`Log::term_of`] is only a lower bound.
-    pub fn known_term_from(&self, mut index: Index) -> Option<Term> {
-        while let Some(hole) = self.holes_at_opening.iter().find(|hole| hole.has(index)) {
-            index = hole.last_index.next();
-        }
-        (index <= self.last().0).then(|| self.term_of(index))
-    }
-
-    /// The first entry of a term, if the log has any.
-    pub fn first_of_term(&self, term: Term) -> Option<Index> {
-        self.terms.iter().find(|(_, other)| *other == term).map(|(first, _)| *first)
     }
 
     /// This log will not be repaired, so everything damaged is lost. Returns the records that did not count as lost before.

@@ -95,8 +95,10 @@ pub struct Log {
     pub(super) uses_journal: bool,
     pub(super) journaled: Journaled,
     pub(super) lost_end: bool,
-    /// Its terms, producers and transactions were derived without the entries in these holes.
-    pub(super) holes_at_opening: Vec<crate::Hole>,
+    /// Whether its producers and transactions were derived without the entries in its holes.
+    pub(super) had_holes: bool,
+    /// Those of the holes whose terms the meta log does not have.
+    pub(super) unknown_terms: Vec<crate::Hole>,
     pub(super) is_quarantined: bool,
     pub(super) future_dated: FutureDated,
 }

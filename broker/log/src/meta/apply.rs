@@ -63,6 +63,9 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
         MetaField::Durable { index, term } | MetaField::LowerDurable { index, term } => {
             (meta.durable_index, meta.durable_term) = (index.0, term.0);
         }
+        MetaField::Terms(terms) => {
+            (meta.term_indexes, meta.terms) = terms.iter().map(|(index, term)| (index.0, term.0)).unzip();
+        }
         MetaField::Indexed { index, term } => {
             if index.0 > meta.durable_index {
                 (meta.durable_index, meta.durable_term) = (index.0, term.0);
@@ -80,6 +83,7 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
             meta = PartitionMeta { replica_id: meta.replica_id, removed: true, ..Default::default() };
         }
     }
+    meta.truncate_terms();
     Ok(PartitionMeta { first_control, ..meta })
 }
 

@@ -63,7 +63,7 @@ impl Log {
 
     /// Whether the log must be opened again after a repair, to derive its terms, producers and transactions from all entries.
     pub fn reopens_after_repair(&self) -> bool {
-        self.is_quarantined || !self.holes_at_opening.is_empty()
+        self.is_quarantined || self.had_holes
     }
 
     /// The first entry of each damaged run.

@@ -336,7 +336,7 @@ fn cut_short() -> (Rig, Vec<Entry>) {
     let holes = rig.restart().holes;
     rig.log.note_holes(&holes);
     // The file is then replaced under its readers.
-    rig.log.holes_at_opening.clear();
+    rig.log.had_holes = false;
     (rig, entries)
 }
 

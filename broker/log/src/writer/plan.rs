@@ -2,7 +2,7 @@
 //!
 //! A log has one plan at a time. Its jobs may outlast the plan, so that no write waits for a file that is needed much later.
 
-use caudal_broker_base::ids::Index;
+use caudal_broker_base::ids::{Index, Term};
 
 use super::Log;
 use super::journaling::Journaled;
@@ -13,6 +13,8 @@ use crate::{EarlierProducers, Fatal, Job, JobDone, MetaChange, MetaField, Proven
 
 /// The durable mark, as it is in the meta log or will be after the round in flight.
 pub(crate) struct Mark {
+    /// The last of the terms that this log has stored in the meta log since it was opened or truncated.
+    pub(crate) stored_term: Option<Term>,
     /// The highest index that a record of the meta log may contain.
     pub(crate) recorded: Index,
     /// When it was last written, in ms.
@@ -251,7 +253,10 @@ impl Log {
         if self.wants_mark(now_ms) {
             let (index, term) = (self.synced, self.term_of(self.synced));
             round.meta.push(self.change(MetaField::Durable { index, term }));
-            self.mark = Mark { recorded: index, last_ms: now_ms, due: false };
+            if self.mark.stored_term != Some(term) {
+                round.meta.push(self.change(self.terms_to_store(index)));
+            }
+            self.mark = Mark { recorded: index, last_ms: now_ms, due: false, stored_term: Some(term) };
         }
     }
 
@@ -262,6 +267,7 @@ impl Log {
             let term = self.term_of(index);
             round.meta.push(self.change(MetaField::LowerDurable { index, term }));
             self.mark.recorded = index;
+            self.mark.stored_term = None;
         }
         planned.removes_files = !cut.files.is_empty() || cut.kept.is_some();
         let later_files = cut.files.clone();

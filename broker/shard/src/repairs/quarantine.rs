@@ -87,7 +87,9 @@ impl Shard {
             self.logs.get(&partition).filter(|open| open.log.synced().0 > open.meta.durable_index)
         {
             let index = open.log.synced();
+            let terms = open.log.terms_to_store(index);
             self.change(partition, MetaField::Durable { index, term: open.log.term_of(index) });
+            self.change(partition, terms);
         }
         // A log is not opened while it has a job, and jobs follow their round.
         self.job(Owner::Nobody, Job::Remove { partition, files: Vec::new(), lasting: false });
