@@ -52,7 +52,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "Message.transaction",
         "Message.repair",
         "Message.verification",
-        "Message.final_repair",
+        "PartitionStatus.missing",
         "Beat.cleaning",
     ];
     let rare = rare.map(|field| format!(".caudal.peer.v1.{field}"));

@@ -198,8 +198,8 @@ fn letter(names: &Names, message: &ShardMessage) -> String {
                 .collect();
             format!("without a leader: {}", shown.join(", "))
         }
-        ShardMessage::FinalRepair { partition, .. } => {
-            format!("final repair of {}", names.partition(*partition))
+        ShardMessage::Hold { partition, .. } => {
+            format!("hold of {}", names.partition(*partition))
         }
         ShardMessage::CaughtUp(_) => "the catalog has caught up".to_owned(),
         ShardMessage::ConfirmCatalog(_) => "confirm the catalog".to_owned(),
@@ -250,7 +250,8 @@ fn field(what: &MetaField) -> String {
         }
         MetaField::Durable { index, term } => format!("durable={index} of term {term}"),
         MetaField::Terms(terms) => {
-            let terms: Vec<String> = terms.iter().map(|(index, term)| format!("{term} from {index}")).collect();
+            let terms: Vec<String> =
+                terms.iter().map(|(index, term)| format!("{term} from {index}")).collect();
             format!("terms=[{}]", terms.join(", "))
         }
         MetaField::LowerDurable { index, term } => format!("durable lowered to {index} of term {term}"),

@@ -26,8 +26,6 @@ pub(crate) struct Agreement {
     /// The log start that each committed trim has set.
     trims: BTreeMap<(PartitionId, Index), i64>,
     pub(crate) acknowledged: Acknowledged,
-    /// Whether loss entries may replace committed ones. [`crate::copies`] then checks their records.
-    pub(crate) allows_losses: bool,
     /// The replicas that a recovery has given up. One that returns runs until its broker learns of that.
     pub(crate) superseded: BTreeSet<ReplicaId>,
     /// Up to where each host's committed entries were compared.
@@ -147,11 +145,6 @@ impl Agreement {
         }
     }
 
-    /// Whether any replica has led the partition in a later term.
-    pub(crate) fn has_leader_after(&self, partition: PartitionId, term: Term) -> bool {
-        self.led.keys().any(|(id, led_in)| *id == partition && *led_in > term)
-    }
-
     fn compare(
         &mut self,
         at: usize,
@@ -168,9 +161,6 @@ impl Agreement {
         let known = self.committed.entry(partition).or_default();
         for entry in entries(host, partition, from, commit.next()) {
             *compared = entry.index;
-            if entry.kind == Kind::Loss && self.allows_losses {
-                continue;
-            }
             let found = hash(&entry);
             if !known.contains_key(&entry.index) {
                 self.acknowledged.learn(partition, &entry);
@@ -296,15 +286,7 @@ fn differ(hosts: &[Host], partition: PartitionId, replicas: &[(NodeId, ReplicaId
     let first = probes.iter().map(|probe| probe.first).max().unwrap_or_default();
     let last = probes[0].last.next();
     let logs: Vec<Vec<Entry>> = found.iter().map(|(host, _)| entries(host, partition, first, last)).collect();
-    // Each replica writes its own loss entries, and a start may correct a header that the others have given up.
-    let is_lost =
-        |position: usize| logs.iter().any(|log| log.get(position).is_some_and(|it| it.kind == Kind::Loss));
-    let hashes = |log: &Vec<Entry>| -> Vec<u32> {
-        log.iter()
-            .enumerate()
-            .map(|(position, entry)| if is_lost(position) { 0 } else { hash(entry) })
-            .collect()
-    };
+    let hashes = |log: &Vec<Entry>| -> Vec<u32> { log.iter().map(hash).collect() };
     (logs.iter().map(hashes).collect::<BTreeSet<_>>().len() != 1)
         .then(|| format!("the replicas of partition {partition} differ between {first} and {last}"))
 }

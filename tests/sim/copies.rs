@@ -3,22 +3,15 @@
 //! The copies are found on the disks, without asking a broker. A record may be missing or reported as lost only if no replica
 //! has a copy for which the cluster is accountable.
 
-mod holes;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use caudal_broker::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker::ids::{PartitionId, ReplicaId, Term};
 use caudal_broker::log::OffsetRange;
-use caudal_broker::state::{Catalog, Recovery};
-use caudal_broker_base::marks;
+use caudal_broker::state::Catalog;
 use caudal_harness::history::Event;
-use caudal_proto::peer::Lack;
 
-use self::holes::Holes;
-use crate::agreement::Agreement;
-use crate::faults::stored_log::{IntactFrame, intact_batches, intact_entries};
-use crate::hosts::Host;
+use crate::faults::stored_log::{IntactFrame, intact_batches};
 use crate::world::{World, partition_id, record_partitions};
 
 /// A partition, the first offset of a batch, and its term.
@@ -26,31 +19,17 @@ type BatchId = (PartitionId, i64, Term);
 
 #[derive(Default)]
 struct Batch {
-    index: Index,
     /// The offset after its last record.
     end: i64,
     /// The replicas that had an intact copy when one was last seen. Empty if a fault has destroyed all of them.
     holders: BTreeSet<ReplicaId>,
     /// The holders whose copy was between two damaged headers.
     enclosed: BTreeSet<ReplicaId>,
-    /// The holders that had not stored its commit. Once a later term has a leader, they cannot tell it from an uncommitted batch.
-    unproven: BTreeSet<ReplicaId>,
-    /// The hosts whose last response to a repair was that their log is too short, while the batch counted as destroyed.
-    behind: BTreeSet<usize>,
-    /// Whether a replica first reported its loss while no log had a copy.
-    is_given_up: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Copies {
     batches: BTreeMap<BatchId, Batch>,
-    holes: Holes,
-    /// The batches whose last copy a fault has destroyed, until a replica reports their loss.
-    unreported: BTreeSet<BatchId>,
-    /// Those of them that no log had when a repair decided on loss entries. It reports them only after it has finished.
-    doomed: BTreeSet<BatchId>,
-    /// How many such decisions have been noted.
-    decisions: u64,
     /// The replicas that were reachable when their partition was recovered.
     recovered: BTreeSet<ReplicaId>,
     /// The replicas that were on stopped brokers when an operator began a recovery.
@@ -63,29 +42,18 @@ impl Copies {
     /// A replica whose copy of a batch must not have been lost.
     ///
     /// A replica that is replaced or moved away is left to [`crate::last_copies`], unless a recovery has removed it.
-    fn keeper(&self, (id, _, term): BatchId, batch: &Batch, agreement: &Agreement) -> Option<ReplicaId> {
-        // Guarantee 8: a copy that was only in memory or in an unfinished repair may reach a log after the loss.
-        if batch.is_given_up {
-            return None;
-        }
+    fn keeper(&self, id: PartitionId, batch: &Batch) -> Option<ReplicaId> {
         let placement = self.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
         // Guarantee 8: a sole replica cannot verify the frames between two damaged headers.
         let is_sole = placement.is_some_and(|it| it.replicas.len() == 1);
         let is_verifiable = |replica: &ReplicaId| !(is_sole && batch.enclosed.contains(replica));
         let is_placed =
             |replica: ReplicaId| placement.is_none_or(|it| it.all().any(|(_, placed)| placed == replica));
-        // Guarantee 8: directly before a lost range, a repair does not store what may belong to another history.
-        let is_available = |replica| is_placed(replica) && !self.abandoned.contains(&replica);
-        let needs_proof = || {
-            agreement.has_leader_after(id, term)
-                && self.holes.precedes_loss((id, batch.index, term, false), is_available)
-        };
         batch
             .holders
             .difference(&self.abandoned)
             .copied()
             .filter(is_verifiable)
-            .filter(|replica| !(batch.unproven.contains(replica) && needs_proof()))
             .find(|replica| is_placed(*replica) || self.recovered.contains(replica))
     }
 
@@ -94,26 +62,17 @@ impl Copies {
     }
 }
 
-/// Whether a host has synced an intact copy of a batch.
-fn has_copy(host: &Host, (id, first, term): BatchId) -> bool {
-    let mut frames = intact_batches(host, &[id]).into_iter().map(|(_, _, frame)| frame);
-    frames.any(|frame| frame.is_synced && frame.header.base_offset.0 == first && frame.header.term == term)
-}
-
 impl World {
     /// Runs a fault that damages disks, and notes the batches whose last copy it destroys. No time may pass in it.
     pub(crate) fn destroying(&mut self, ids: &[PartitionId], fault: impl FnOnce(&mut World)) {
         let before = self.find_copies(ids);
-        let entries_before = self.copies.as_ref().map(|copies| copies.holes.last_scan());
         fault(self);
         let after = self.find_copies(ids);
 
         let Some(copies) = &mut self.copies else { return };
-        copies.holes.note_fault(&entries_before.unwrap_or_default());
         for id in before.difference(&after) {
             tracing::info!("the last copy of offset {} of {} is destroyed", id.1, id.0);
             copies.batches.get_mut(id).expect("it was found before").holders.clear();
-            copies.unreported.insert(*id);
             self.coverage.counts.add("destroyed batches", 1);
         }
     }
@@ -137,15 +96,9 @@ impl World {
     }
 
     /// A recovery must keep the records of these replicas, although it deletes them.
-    pub(crate) fn note_recovery(&mut self, reachable: Vec<ReplicaId>, plan: &Recovery) {
-        let Some(copies) = &mut self.copies else { return };
-        for replica in reachable {
-            // Guarantee 8: the command has said that the kept replica cannot fetch from the others.
-            if plan.has_failed_to_fetch && plan.replica != Some(replica) {
-                copies.abandoned.insert(replica);
-            } else {
-                copies.recovered.insert(replica);
-            }
+    pub(crate) fn note_recovery(&mut self, reachable: Vec<ReplicaId>) {
+        if let Some(copies) = &mut self.copies {
+            copies.recovered.extend(reachable);
         }
     }
 
@@ -154,14 +107,10 @@ impl World {
         let mut found = BTreeSet::new();
         let Some(copies) = &mut self.copies else { return found };
         let hosts = self.hosts.iter().filter(|host| !host.gone);
-        let entries: Vec<_> = hosts.flat_map(|host| intact_entries(host, ids)).collect();
-        copies.holes.note_scan(&entries);
-
-        for (id, replica, frame) in entries.into_iter().filter(|(_, _, frame)| frame.header.count > 0) {
-            let IntactFrame { header, is_enclosed, is_synced, is_committed } = frame;
+        for (id, replica, frame) in hosts.flat_map(|host| intact_batches(host, ids)) {
+            let IntactFrame { header, is_enclosed, is_synced, .. } = frame;
             let key = (id, header.base_offset.0, header.term);
             let batch = copies.batches.entry(key).or_default();
-            batch.index = header.index;
             batch.end = header.next_offset().0;
             // A power cut may take it, and guarantee 9 says the same of damage above the durable mark.
             if !is_synced {
@@ -170,21 +119,12 @@ impl World {
             if found.insert(key) {
                 batch.holders.retain(|holder| copies.recovered.contains(holder));
             }
-            if batch.is_given_up {
-                tracing::info!("replica {replica} has offset {} of {id}, which was given up", key.1);
-            }
             if is_enclosed {
                 batch.enclosed.insert(replica);
             } else {
                 batch.enclosed.remove(&replica);
             }
             batch.holders.insert(replica);
-
-            if is_committed {
-                batch.unproven.remove(&replica);
-            } else {
-                batch.unproven.insert(replica);
-            }
         }
         found
     }
@@ -206,10 +146,10 @@ impl World {
         let covering = copies.of_partition(id).filter(|((_, first, batch_term), batch)| {
             (*first..batch.end).contains(&offset) && term.is_none_or(|term| term == *batch_term)
         });
-        let Some((key, batch)) = covering.max_by_key(|((_, _, term), _)| *term) else {
+        let Some((_, batch)) = covering.max_by_key(|((_, _, term), _)| *term) else {
             return Err("no fault has touched it".to_owned());
         };
-        let keeper = copies.keeper(*key, batch, &self.agreement);
+        let keeper = copies.keeper(id, batch);
         keeper.map_or(Ok(()), |keeper| Err(format!("replica {keeper} had an intact copy")))
     }
 
@@ -219,72 +159,12 @@ impl World {
 
     pub(crate) fn has_destroyed_records(&self, id: PartitionId) -> bool {
         let Some(copies) = &self.copies else { return false };
-        copies.of_partition(id).any(|(key, batch)| copies.keeper(*key, batch, &self.agreement).is_none())
-    }
-
-    /// Guarantee 8: a follower may receive a copy from the leader's memory after it has responded to a repair.
-    pub(crate) fn note_repair_response(&mut self, at: usize, id: PartitionId, lack: Lack) {
-        let Some(copies) = &mut self.copies else { return };
-        for key in copies.unreported.iter().filter(|key| key.0 == id) {
-            let batch = copies.batches.get_mut(key).expect("it was found before");
-            if lack == Lack::NotReached {
-                batch.behind.insert(at);
-            } else {
-                batch.behind.remove(&at);
-            }
-        }
-    }
-
-    /// Guarantee 8: a restart may correct a copy that a repair has just given up.
-    fn note_doomed(&mut self) {
-        let decisions = marks::times_reached("repair: loss entries replace entries that no replica has");
-        let Some(copies) = self.copies.as_ref().filter(|copies| copies.decisions != decisions) else {
-            return;
-        };
-        let doomed: Vec<_> =
-            copies.unreported.iter().copied().filter(|key| !self.is_in_a_log(*key)).collect();
-
-        let Some(copies) = &mut self.copies else { return };
-        copies.decisions = decisions;
-        copies.doomed.extend(doomed);
-    }
-
-    /// Notes the destroyed batches that no log has when a replica first reports their loss, or had when it decided on that.
-    fn note_given_up(&mut self) {
-        let Some(copies) = &self.copies else { return };
-        let mut reported = Vec::new();
-        for key @ (id, first, _) in copies.unreported.iter().copied() {
-            let end = copies.batches[&key].end;
-            let readers = (0..self.hosts.len()).filter_map(|at| self.reader_at(at, id));
-            let mut losses = readers.flat_map(|reader| reader.losses().current);
-            if losses.any(|lost| lost.first.0 < end && first <= lost.last.0) {
-                reported.push((key, self.is_in_a_log(key)));
-            }
-        }
-
-        let Some(copies) = &mut self.copies else { return };
-        for (key, is_in_a_log) in reported {
-            copies.unreported.remove(&key);
-            if copies.doomed.remove(&key) || !is_in_a_log {
-                tracing::info!("offset {} of {} is given up while no log has a copy", key.1, key.0);
-                copies.batches.get_mut(&key).expect("it was found before").is_given_up = true;
-            }
-        }
-    }
-
-    /// Whether any replica has a copy of a batch that a repair could have fetched.
-    fn is_in_a_log(&self, key: BatchId) -> bool {
-        let Some(copies) = &self.copies else { return false };
-        let behind = &copies.batches[&key].behind;
-        let mut hosts = self.hosts.iter().enumerate();
-        hosts.any(|(at, host)| !host.gone && !behind.contains(&at) && has_copy(host, key))
+        copies.of_partition(id).any(|(_, batch)| copies.keeper(id, batch).is_none())
     }
 
     /// No leader may tell a reader to skip a record that has a copy.
     pub(crate) fn check_reported_losses(&mut self) {
         self.follow_catalog();
-        self.note_doomed();
-        self.note_given_up();
         let mut suspects = Vec::new();
         for &id in self.rotten.keys() {
             for at in 0..self.hosts.len() {

@@ -13,7 +13,7 @@ use caudal_harness::lying_fs::{Crash, LyingFs};
 use crate::broker::{Broker, NoStart, Profile, SHARDS};
 use crate::disk_work::Part;
 use crate::network::Letter;
-use crate::remedies::{COPY_SEGMENT, REPLACE_REPLICA};
+use crate::remedies::COPY_SEGMENT;
 use crate::world::World;
 
 /// A machine: a disk, and a broker on it or not.
@@ -209,10 +209,6 @@ impl World {
             if why.contains(COPY_SEGMENT) && self.damage.newest_damaged(partition, at).is_some() {
                 continue;
             }
-            // Guarantee 8: loss entries may replace what an undamaged follower has. The operator leaves any other difference alone.
-            if why.contains(REPLACE_REPLICA) && self.copies.is_some() {
-                continue;
-            }
             self.wrong.push(format!("broker {at} closes partition {partition}: {why}"));
         }
         for (to, message) in letters {
@@ -222,9 +218,6 @@ impl World {
             self.wrong.extend(partition.and_then(|partition| self.words.take(partition, &message)));
             let broker = self.hosts[at].broker.as_ref();
             self.wrong.extend(partition.and_then(|partition| broker?.misleads(partition, &message)));
-            if let (Some(partition), Some(response)) = (partition, &message.repair) {
-                self.note_repair_response(at, partition, response.lack());
-            }
             let sent = to < self.hosts.len() && self.network.send(at, to, Letter::Message(message));
             if !sent && let Some(partition) = partition {
                 let now = self.now_at(at);

@@ -194,10 +194,7 @@ impl World {
         let (tail, earlier): (BTreeSet<_>, _) =
             records.partition(|(record, _)| record.offset >= plan.lost_from.0);
 
-        let kept = plan.node.0 as usize - 1;
-        let is_source =
-            |at: &usize| *at == kept || (self.hosts[*at].broker.is_some() && !plan.has_failed_to_fetch);
-        let sources = (0..self.hosts.len()).filter(is_source).map(|at| &self.hosts[at]);
+        let sources = self.hosts.iter().filter(|host| host.broker.is_some());
         tail.into_iter().chain(without_copy(earlier, sources)).collect()
     }
 }

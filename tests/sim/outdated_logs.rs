@@ -1,5 +1,4 @@
-//! What may be undone because a log is outdated: the one that a recovery keeps (guarantee 4), or one in which a loss entry
-//! has replaced a trim (guarantee 8).
+//! What may be undone because the log that a recovery keeps is outdated (guarantee 4).
 //!
 //! These limits are derived from that replica's log, so they excuse only the offsets concerned.
 
@@ -7,13 +6,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use caudal_broker::ids::PartitionId;
-use caudal_broker::log::Kind;
 use caudal_broker::state::Recovery;
 use caudal_harness::history::{Event, Partition, Violation};
 
-use crate::agreement::entries;
 use crate::faults::stored_log::{StoredLog, intact_batches};
-use crate::world::{World, partition_id};
+use crate::world::World;
 
 /// How a log differs from what clients have seen.
 pub(crate) struct OutdatedLog {
@@ -53,28 +50,6 @@ impl World {
         let last_trim = StoredLog::read(&host.fs, id).and_then(|log| log.last_trim(&host.fs));
         let start = plan.log_start.0.max(last_trim.unwrap_or(0));
         OutdatedLog { partition, diverged, untrimmed: start..self.told_log_start(partition) }
-    }
-
-    /// Called before a leader tells a reader its log start. That may go back if loss entries have replaced all later trims.
-    pub(crate) fn note_lost_trims(&mut self, at: usize, partition: Partition, start: i64) {
-        let id = partition_id(partition);
-        let told = self.told_log_start(partition);
-        let mut lost = Vec::new();
-        for (index, trim) in self.agreement.committed_trims(id) {
-            if start < trim && trim <= told {
-                let stored = entries(&self.hosts[at], id, index, index.next());
-                lost.push(stored.first().is_some_and(|entry| entry.kind == Kind::Loss));
-            }
-        }
-
-        if !lost.is_empty() && !lost.contains(&false) {
-            self.coverage.counts.add("lost trims", 1);
-            self.outdated_logs.push(OutdatedLog {
-                partition,
-                diverged: BTreeSet::new(),
-                untrimmed: start..told,
-            });
-        }
     }
 
     /// The last log start that a reader was told.

@@ -47,7 +47,6 @@ impl World {
                 "partition {partition} begins at {start}, and was to be cut at {trimmed} at most"
             ));
         }
-        self.note_lost_trims(host, partition, published.log_start.0);
         self.history.push(Event::LogStart { partition, offset: published.log_start.0 });
         self.history.push(Event::HighWatermark { partition, offset: published.high_watermark.0 });
         Some(published)

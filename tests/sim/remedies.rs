@@ -19,7 +19,7 @@ use caudal_harness::lying_fs::{Crash, ROOT};
 
 use self::setbacks::Setbacks;
 use crate::agreement::catalog;
-use crate::faults::stored_log::{StoredLog, readable_bytes};
+use crate::faults::stored_log::readable_bytes;
 use crate::hosts::node;
 use crate::replies::{Slot, Waiting};
 use crate::rot::segments;
@@ -28,12 +28,10 @@ use crate::world::{World, record_partitions};
 
 /// The words by which a report names a remedy.
 const RECOVER: &str = "cluster recover";
-const RECOVER_BY_RUNBOOK: &str = "runbook \"Records are corrupt\"";
 const START_BROKERS: &str = "start the brokers that are down";
 const ACCEPT_LOSS: &str = "cluster accept-loss";
 pub(crate) const COPY_SEGMENT: &str = "a copy of its readable blocks";
-const LAGGING_NODE: &str = "a change of the voters that the replica on node ";
-pub(crate) const REPLACE_REPLICA: &str = "replace this replica by another one";
+const MISSING: &str = "missing on every replica";
 const DISK_SPACE: &str = "disk space";
 
 /// How long a trim has to free disk space.
@@ -49,8 +47,8 @@ pub(crate) struct Operator {
     pub(crate) setbacks: Setbacks,
     /// For how many seconds each partition has been unable to commit.
     outages: BTreeMap<PartitionId, u64>,
-    /// For how many seconds a repair of each partition has waited for a change of the voters.
-    lags: BTreeMap<PartitionId, u64>,
+    /// For how many seconds health has advised a recovery of each partition.
+    advised: BTreeMap<PartitionId, u64>,
     /// For how many seconds disks have been full.
     full_seconds: u64,
     recovered: BTreeSet<PartitionId>,
@@ -90,9 +88,7 @@ impl World {
     /// All brokers run, so advice for the case that one is down does not count.
     fn is_recovery_advised(&self, id: PartitionId) -> bool {
         let mut texts = (0..self.hosts.len()).flat_map(|at| self.replica_problems(at, id));
-        texts.any(|text| {
-            text.contains(RECOVER) || (text.contains(RECOVER_BY_RUNBOOK) && !text.contains(START_BROKERS))
-        })
+        texts.any(|text| text.contains(RECOVER) && !text.contains(START_BROKERS))
     }
 
     /// Called once a second.
@@ -101,8 +97,7 @@ impl World {
         self.free_disk_space();
         for id in record_partitions() {
             self.copy_unreadable_segments(id);
-            self.discard_lagging_replica(id);
-            self.discard_differing_replica(id);
+            self.give_up_missing_entries(id);
             self.end_outage(id);
             self.restore_replication(id);
             self.accept_reported_losses(id);
@@ -200,53 +195,20 @@ impl World {
         }
     }
 
-    /// The runbook "Records are corrupt", if a repair waits for a replica that cannot learn the current voters.
-    fn discard_lagging_replica(&mut self, id: PartitionId) {
+    /// The first step of `caudal cluster accept-loss`, or a recovery that health keeps advising although the partition has a leader.
+    fn give_up_missing_entries(&mut self, id: PartitionId) {
+        let is_advised = self.is_recovery_advised(id) && self.ready_leader(id).is_some();
+        let seconds = self.operator.advised.entry(id).or_default();
+        *seconds = if is_advised { *seconds + 1 } else { 0 };
+        let is_lasting = *seconds >= REPAIR_SECONDS;
+
         let mut texts = (0..self.hosts.len()).flat_map(|at| self.replica_problems(at, id));
-        let named =
-            texts.find_map(|text| text.split_once(LAGGING_NODE)?.1.split(' ').next()?.parse::<usize>().ok());
-        let Some(at) = named.map(|node| node - 1).filter(|_| self.ready_leader(id).is_some()) else {
-            self.operator.lags.remove(&id);
-            return;
-        };
-        let seconds = self.operator.lags.entry(id).or_default();
-        *seconds += 1;
-        if *seconds < REPAIR_SECONDS || self.copies.is_none() {
-            return;
+        let is_missing = texts.any(|text| text.contains(MISSING) && text.contains(ACCEPT_LOSS));
+        // Within the budget, nothing may be given up.
+        if (is_missing || is_lasting) && self.copies.is_some() {
+            self.coverage.counts.add("missing entries", 1);
+            self.try_recovery(id);
         }
-
-        self.operator.lags.remove(&id);
-        self.discard_replica(at, id);
-    }
-
-    /// Guarantee 8: a follower is closed if its log ends among entries that the leader has replaced with other loss entries.
-    /// Any other difference between logs fails the run.
-    fn discard_differing_replica(&mut self, id: PartitionId) {
-        let Some(leader) = self.ready_leader(id) else { return };
-        for at in 0..self.hosts.len() {
-            if !self.replica_problems(at, id).iter().any(|text| text.contains(REPLACE_REPLICA)) {
-                continue;
-            }
-            let [ours, theirs] = [at, leader].map(|at| {
-                let fs = &self.hosts[at].fs;
-                StoredLog::read(fs, id).map(|log| log.loss_entries(fs)).unwrap_or_default()
-            });
-            if ours != theirs {
-                self.discard_replica(at, id);
-                self.announce_lost_host();
-            }
-        }
-    }
-
-    fn discard_replica(&mut self, at: usize, id: PartitionId) {
-        tracing::info!("the operator removes the log of {id} on host {at}");
-        self.crash_as(at, Crash::ProcessDies);
-        self.note_damage(at, &[id]);
-        let fs = &self.hosts[at].fs;
-        fs.remove_dir_all(&paths::partition_home(Path::new(ROOT), id)).expect("a log");
-        fs.sync_dir(&paths::topic_dir(Path::new(ROOT), id.topic)).expect("a disk that works");
-        self.start(at);
-        self.coverage.counts.add("discarded replicas", 1);
     }
 
     fn ready_leader(&self, id: PartitionId) -> Option<usize> {
@@ -306,8 +268,9 @@ impl World {
     /// A dry run, and the recovery if that succeeds.
     fn try_recovery(&mut self, id: PartitionId) {
         let Some(Ok(plan)) = self.call_recover(id, true) else { return };
-        if !self.proceeds_with(&plan) {
-            return;
+        self.hinder_recovery(&plan);
+        if plan.waits_for.is_some() && self.ready_leader(id).is_some() {
+            self.coverage.counts.add("recoveries of a running partition", 1);
         }
 
         let reachable = self.begin_recovery(id);
@@ -318,7 +281,7 @@ impl World {
         }
 
         tracing::info!("the operator has recovered {id}: {plan:?}");
-        self.note_recovery(reachable, &plan);
+        self.note_recovery(reachable);
         self.agreement.acknowledged.forget(&given_up);
         self.continue_from(kept_log);
         // The successor uses the indexes after the end of its log again.

@@ -109,17 +109,18 @@ pub enum Refusal {
         /// The broker.
         node: NodeId,
     },
-    /// The replica that a recovery keeps is fetching records from the other ones.
+    /// A replica has yet to stop for a recovery, or its successor is still completing its log.
     #[error(
-        "node {node} is still fetching the records of {partition} that only other replicas have: repeat the command to wait for it"
+        "the recovery of {partition} waits for node {node}: repeat the command, and see `caudal cluster health` if that persists"
     )]
     RecoveryWaits { partition: String, node: NodeId },
-    /// That replica cannot fetch them, so a recovery would lose more than its plan has said.
+    /// A broker of an earlier release would delete its log before the successor has fetched from it.
     #[error(
-        "{partition} was not recovered, because node {node} cannot fetch the records that only other replicas have: its log names \
-         the cause; fix that and retry in a minute, or repeat the command now to give up those records too"
+        "damaged records of {partition} can be given up only at format level 5: upgrade the running brokers, run \
+         `caudal cluster upgrade{}`, and repeat the command",
+        without_flag(.without)
     )]
-    RecoveryIncomplete { partition: String, node: NodeId },
+    RecoveryNeedsUpgrade { partition: String, without: Vec<NodeId> },
     /// The name is taken.
     #[error("topic {name:?} already exists")]
     TopicExists {
@@ -484,6 +485,12 @@ fn of_nodes(nodes: &[NodeId]) -> String {
         1 => format!(" of node {}", named.join("")),
         _ => format!("s of nodes {}", named.join(", ")),
     }
+}
+
+/// The flag with which `caudal cluster upgrade` leaves out these brokers, after a space; empty if there are none.
+fn without_flag(nodes: &[NodeId]) -> String {
+    let ids: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+    if ids.is_empty() { String::new() } else { format!(" --without {}", ids.join(",")) }
 }
 
 #[cfg(test)]

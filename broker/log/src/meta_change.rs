@@ -321,7 +321,9 @@ impl MetaField {
     /// Whether the round must sync the meta log for this change.
     pub fn must_sync(&self) -> bool {
         match self {
-            MetaField::Commit(_) | MetaField::Terms(_) | MetaField::Durable { .. } | MetaField::Closed => false,
+            MetaField::Commit(_) | MetaField::Terms(_) | MetaField::Durable { .. } | MetaField::Closed => {
+                false
+            }
             MetaField::Created { .. }
             | MetaField::HardState { .. }
             | MetaField::Conf { .. }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::fold::Fold;
-pub(super) use self::strays::{is_misplaced, may_be_segment};
+pub(super) use self::strays::may_be_segment;
 use self::survey::{SegmentFile, Survey, survey};
 use super::aside::set_aside;
 use super::clean::{CleanStore, CloseOnDrop};

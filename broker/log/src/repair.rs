@@ -22,7 +22,7 @@ pub use self::rebuild::{Built, Progress, Rebuild};
 use super::contents::Contents;
 use super::segment::{Sealed, SegmentHeader};
 use super::shared::Segments;
-use super::{Hole, Log, OffsetRange, Tip, paths};
+use super::{Hole, Log, OffsetRange, Reader, Tip, paths};
 
 /// The part of a log that one file holds, or held.
 #[derive(Debug, Clone, Copy)]
@@ -60,6 +60,13 @@ impl Stretch {
     }
 }
 
+impl Reader {
+    /// Whether every replica has confirmed that it lacks an entry of this log. Only a recovery can give it up.
+    pub fn awaits_recovery(&self) -> bool {
+        self.shared().damaged_entries().awaits_recovery
+    }
+}
+
 impl Log {
     /// Adds the damage that was found when the log was opened.
     pub fn note_holes(&self, holes: &[Hole]) {
@@ -70,6 +77,19 @@ impl Log {
     /// Whether any entry is known to be damaged.
     pub fn is_damaged(&self) -> bool {
         !self.shared.damaged_entries().is_empty()
+    }
+
+    /// Whether the stretch with this entry is still damaged.
+    pub fn has_damage_near(&self, index: Index) -> bool {
+        let Some(stretch) = self.stretch_with(index) else { return false };
+        // A quarantined log knows only the first entry of a hole, which may be in an earlier stretch.
+        let after = if self.is_quarantined { Index(0) } else { stretch.base.index };
+        !self.shared.damaged_entries().between(after, stretch.goal.index).is_empty()
+    }
+
+    /// See [`Reader::awaits_recovery`].
+    pub fn set_awaits_recovery(&self, awaits_recovery: bool) {
+        self.shared.damaged_entries().awaits_recovery = awaits_recovery;
     }
 
     /// The damaged records that no responding replica has. Another replica may still have them.

@@ -23,7 +23,8 @@ impl PartitionMeta {
 
     /// Whether the term of every entry in a hole is stored.
     pub(crate) fn has_terms_of(&self, hole: &Hole) -> bool {
-        let Some(((first, _), (last, term))) = self.stored_terms().next().zip(self.stored_terms().next_back())
+        let Some(((first, _), (last, term))) =
+            self.stored_terms().next().zip(self.stored_terms().next_back())
         else {
             return false;
         };

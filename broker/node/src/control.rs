@@ -57,8 +57,6 @@ pub(super) struct Control {
     reshaped: bool,
     /// What brokers report about partitions.
     pub(super) heard: PartitionReports,
-    /// Replicas whose failed final repair has been reported to an operator.
-    pub(super) reported_failures: std::collections::BTreeSet<ReplicaId>,
     /// Set while this broker is the controller.
     pub(super) reconciler: Option<Box<Reconciler>>,
 }
@@ -334,6 +332,7 @@ fn may_change_topic(delta: &Delta) -> bool {
 fn placement_on(topic: &Topic, placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaPlacement> {
     let here = placement.all().find(|(home, _)| *home == node)?.1;
     let ids = |homes: &[(NodeId, ReplicaId)]| homes.iter().map(|(_, replica)| *replica).collect::<Vec<_>>();
+    let has_lenders = placement.successor.is_some() && !placement.cancelled.is_empty();
     Some(ReplicaPlacement {
         here,
         nodes: placement.all().map(|(node, replica)| (replica, node)).collect(),
@@ -348,7 +347,7 @@ fn placement_on(topic: &Topic, placement: &PartitionPlacement, node: NodeId) -> 
         remote_epoch: topic.remote_epoch(placement),
         term_floor: placement.term_floor,
         shrinks: !topic.id.holds_state()
-            && placement.wanted().len() < placement.replicas.len()
+            && (placement.wanted().len() < placement.replicas.len() || has_lenders)
             && placement.wanted().iter().all(|replica| placement.replicas.contains(replica)),
     })
 }
@@ -438,9 +437,12 @@ impl Node {
         self.partitions.get(&id).map(|partition| partition.repair_peers(&self.shard)).unwrap_or_default()
     }
 
-    /// Whether the log here is gone, and a move removes the replica instead of replacing it.
-    pub fn is_lost_and_leaving(&self, id: PartitionId) -> bool {
-        self.partitions.get(&id).is_some_and(Partition::is_lost_and_leaving)
+    /// The first term of the replica here, if it has taken over a log in a recovery that has other replicas too.
+    pub fn successor_term(&self, id: PartitionId) -> Option<Term> {
+        let placement = self.partitions.get(&id)?.placement();
+        let successor =
+            placement.successor.filter(|successor| successor.of.is_some() && placement.nodes.len() > 1)?;
+        Some(successor.term)
     }
 
     /// Whether the replica here leads, but is not ready, and has followers that need entries which it cannot read.

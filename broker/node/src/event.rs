@@ -260,14 +260,12 @@ pub enum LogEvent {
         to: ReplicaId,
         message: Box<peer::Message>,
     },
-    /// The segment that ends with this entry was rebuilt. Loss entries may have replaced some of its entries.
-    Rebuilt(Index),
     /// It must be opened again: before a quarantine, or after a repair.
     Reopen,
     /// Whether a quarantined log cannot be repaired, while the other replicas can do without it.
     Irreparable(bool),
-    /// Whether a recovery that keeps this log must wait for it.
-    FinalRepair(caudal_broker_state::FinalRepair),
+    /// What the controller must know about the repair of this log.
+    RepairStatus(crate::RepairStatus),
     /// An operator has accepted the loss of records up to this offset. Markers may have been among them.
     LossAccepted(Offset, Arc<[caudal_broker_log::Decision]>),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
@@ -400,8 +398,8 @@ pub enum Output {
     },
     /// Another replica's request for damaged entries, or its response to one.
     RepairMessage(PartitionId, Box<peer::Message>),
-    /// A recovery will keep this log: fetch its damaged entries from these replicas, and give up the rest.
-    FinalRepair { partition: PartitionId, sources: Vec<ReplicaId> },
+    /// The controller orders the replica to stay out of Raft, because a recovery will follow.
+    Hold { partition: PartitionId, has_leader: bool },
     /// Store that the tail of the log is no longer doubtful.
     TailConfirmed(PartitionId),
     /// Store the commit index with the next sync.

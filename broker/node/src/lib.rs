@@ -55,7 +55,7 @@ use std::sync::Arc;
 
 pub use caudal_broker_balancer as balancer;
 use caudal_broker_base::by_partition::PartitionMap;
-use caudal_broker_base::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
 use caudal_broker_state::{Budgets, ReplicaLimit, TopicConfig, TopicDefaults};
@@ -74,7 +74,7 @@ pub use event::{
 pub use identity::{Founder, Identity};
 use partition::Partition;
 pub use partition::holds::{Expired, Release};
-pub use partition::{RepairPeers, producer_to_peer, producers_of, start_of, voters_of};
+pub use partition::{RepairPeers, RepairStatus, producer_to_peer, producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
 pub use reply::{Published, Receipt, Reply, Voter};
 pub use shard_memory::ShardMemory;
@@ -489,10 +489,8 @@ impl Node {
                     });
                 }
             }
-            ShardMessage::FinalRepair { partition, replica, sources } => {
-                self.with(partition, |partition, shard| {
-                    partition.order_final_repair(replica, sources, shard)
-                });
+            ShardMessage::Hold { partition, replica } => {
+                self.with(partition, |partition, shard| partition.hold(replica, shard));
             }
             ShardMessage::Reports { shard, reports } => self.own_reports(shard, reports),
         }
@@ -538,8 +536,9 @@ impl Node {
         if let Some(usage) = message.usage.take() {
             return self.usage_from(from, *usage);
         }
-        if let Some(order) = message.final_repair.take() {
-            return self.final_repair_ordered(id, message.to, &order);
+        if message.hold.is_some() {
+            self.with(id, |partition, shard| partition.hold(ReplicaId(message.to), shard));
+            return;
         }
         if !message.reports.is_empty() {
             return self.reports_from(id, from, message.reports);

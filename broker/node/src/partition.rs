@@ -55,7 +55,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, Kind, LogStart, ProducerFrame};
-use caudal_broker_state::{FinalRepair, Producers, ReplicaReport, TopicConfig};
+use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
 
 use self::clean_targets::CleanTargets;
@@ -67,7 +67,7 @@ use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
 pub(super) use self::messages::new_message;
 use self::rejected_batches::RejectedBatches;
-pub use self::repairs::RepairPeers;
+pub use self::repairs::{RepairPeers, RepairStatus};
 use self::rest::RestOffer;
 use self::small_batches::SmallBatches;
 pub use self::snapshot::{producer_to_peer, producers_of, start_of, voters_of};
@@ -102,8 +102,7 @@ pub(super) struct Partition {
     held: Option<holds::Held>,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
-    /// As the shard last said.
-    final_repair: FinalRepair,
+    repair_status: RepairStatus,
     /// Replicas of the control partition that have sent messages but are not in the placement known here, by broker.
     strangers: BTreeMap<NodeId, ReplicaId>,
 }
@@ -178,7 +177,7 @@ impl Partition {
             rejected_batches: RejectedBatches::default(),
             held: None,
             left: None,
-            final_repair: FinalRepair::Unneeded,
+            repair_status: RepairStatus::default(),
             strangers: BTreeMap::new(),
         }
     }

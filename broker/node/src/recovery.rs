@@ -1,8 +1,8 @@
 //! Recovers a partition that lost its majority. A command of the control partition makes a successor take over the log of a
-//! remaining replica; it leads, and skips the lost offsets. That command deletes the other replicas, so the remaining one first
-//! fetches its damaged entries from them.
+//! remaining replica; it leads, and skips the lost offsets. If that log is damaged, all replicas are first held out of Raft, and
+//! the successor completes it from what the others have set aside.
 
-use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{Answered, Command, Evidence, Recovery, RemoteConflict, Reply as ControlReply};
 use caudal_proto::peer;
@@ -45,18 +45,21 @@ impl Node {
         let Some(control) = &self.control else { return Err(Refusal::LeaderNotReady) };
         let evidence = |id| Evidence { conflict, ..self.evidence(id) };
         let (recovery, spec) = control.catalog.plan_recovery(topic, partition, &evidence)?;
-        let is_failure_new = self.note_failed_fetch(&recovery);
         if validate_only {
             return Ok(Some(recovery));
         }
 
-        let (name, node) = (format!("{topic}:{partition}"), recovery.node);
-        if is_failure_new {
-            return Err(Refusal::RecoveryIncomplete { partition: name, node });
-        }
-        if let Some(replica) = recovery.replica.filter(|_| !recovery.sources.is_empty()) {
-            self.order_final_repair(spec.partition, replica, recovery);
-            return Err(Refusal::RecoveryWaits { partition: name, node });
+        if let Some(waits_for) = recovery.waits_for {
+            // An order may be lost, and a hold expires. Each repeated request renews all of them.
+            let placement = control.catalog.placement_of(spec.partition);
+            let replicas: Vec<_> = placement.iter().flat_map(|placement| placement.all()).collect();
+            for (node, replica) in replicas {
+                self.order_hold(spec.partition, node, replica);
+            }
+            return Err(Refusal::RecoveryWaits {
+                partition: format!("{topic}:{partition}"),
+                node: waits_for,
+            });
         }
         let index = self.propose_command(now, &Command::Recover(spec), disk)?;
         let answered = Answered::whole(ControlReply::Recovered(Ok(recovery)));
@@ -64,36 +67,12 @@ impl Node {
         Ok(None)
     }
 
-    /// Returns whether the plan loses more than the last one that an operator has seen, because its final repair has failed.
-    fn note_failed_fetch(&mut self, recovery: &Recovery) -> bool {
-        let Some((control, replica)) = self.control.as_mut().zip(recovery.replica) else { return false };
-        if recovery.has_failed_to_fetch {
-            return control.reported_failures.insert(replica);
-        }
-        control.reported_failures.remove(&replica);
-        false
-    }
-
-    /// The order may be lost. Each repeated request sends it again.
-    fn order_final_repair(&mut self, partition: PartitionId, replica: ReplicaId, recovery: Recovery) {
-        let Recovery { node, sources, .. } = recovery;
+    fn order_hold(&mut self, partition: PartitionId, node: NodeId, replica: ReplicaId) {
         if node == self.options.identity.node {
-            return self.tell_shard(partition, ShardMessage::FinalRepair { partition, replica, sources });
+            return self.tell_shard(partition, ShardMessage::Hold { partition, replica });
         }
-        let order = peer::FinalRepairOrder { sources: sources.iter().map(|source| source.0).collect() };
-        let mut message = new_message(partition, ReplicaId(0), replica);
-        message.final_repair = Some(Box::new(order));
+        let message =
+            peer::Message { hold: Some(peer::Hold {}), ..new_message(partition, ReplicaId(0), replica) };
         self.shard.send(node, peer::Class::Control, message);
-    }
-
-    /// Handles that order on another broker.
-    pub(super) fn final_repair_ordered(
-        &mut self,
-        id: PartitionId,
-        replica: u64,
-        order: &peer::FinalRepairOrder,
-    ) {
-        let sources = order.sources.iter().map(|source| ReplicaId(*source)).collect();
-        self.with(id, |partition, shard| partition.order_final_repair(ReplicaId(replica), sources, shard));
     }
 }

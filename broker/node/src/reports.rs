@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker_balancer::Leader;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
-use caudal_broker_state::{Catalog, Condition, Evidence, FinalRepair, ReplicaReport};
+use caudal_broker_state::{Catalog, Condition, Evidence, ReplicaReport};
 use caudal_proto::peer;
 
 use super::Node;
@@ -37,6 +37,8 @@ struct LeaderStatus {
     high_watermark: Offset,
     voters: Vec<u64>,
     behind: Vec<u64>,
+    /// The state of its log, if entries are missing.
+    missing: Option<Box<ReplicaReport>>,
 }
 
 impl PartitionReports {
@@ -60,9 +62,19 @@ impl PartitionReports {
         let high_watermark =
             Offset(status.high_watermark).max(before.map(|before| before.high_watermark).unwrap_or_default());
         let voters = status.voters.as_ref().map(|it| it.voters.clone()).unwrap_or_default();
+        let missing =
+            status.missing.clone().and_then(|it| report_from_peer(*it)).map(|(_, report)| Box::new(report));
         self.leaders.insert(
             id,
-            LeaderStatus { tick, leader, term, high_watermark, voters, behind: status.behind.clone() },
+            LeaderStatus {
+                tick,
+                leader,
+                term,
+                high_watermark,
+                voters,
+                behind: status.behind.clone(),
+                missing,
+            },
         );
         // Replicas that reported no leader have one now, or will report again.
         let all = (id, ReplicaId(0))..=(id, ReplicaId(u64::MAX));
@@ -203,6 +215,7 @@ impl Node {
             leader: self.live_leader(id).map(|(node, _)| node),
             told: control.heard.leaders.get(&id).map(|status| (status.term, status.high_watermark)),
             reports: control.heard.reports_of(id).cloned().collect(),
+            missing: control.heard.leaders.get(&id).and_then(|status| status.missing.as_deref().cloned()),
             down,
             conflict: None,
         }
@@ -213,20 +226,17 @@ fn is_placed(catalog: &Catalog, id: PartitionId, seat: (NodeId, ReplicaId)) -> b
     catalog.placement_of(id).is_some_and(|placement| placement.all().any(|known| known == seat))
 }
 
-fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaReport {
+pub(super) fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaReport {
     let condition = match report.condition {
         Condition::Whole | Condition::Damaged => peer::Condition::Whole,
         Condition::LostEnd => peer::Condition::LostEnd,
         Condition::LostLog => peer::Condition::LostLog,
         Condition::Closed => peer::Condition::Closed,
     };
-    let final_repair = match report.final_repair {
-        FinalRepair::Unneeded => peer::FinalRepair::Unspecified,
-        FinalRepair::Pending => peer::FinalRepair::Pending,
-        FinalRepair::Failed => peer::FinalRepair::Failed,
-    };
     peer::ReplicaReport {
-        final_repair: final_repair.into(),
+        has_damage: report.has_damage,
+        held: report.is_held,
+        certain_end: report.is_end_certain,
         topic_id: bytes::Bytes::copy_from_slice(id.topic.as_bytes()),
         partition: id.partition,
         replica: report.replica.0,
@@ -253,13 +263,10 @@ fn report_from_peer(report: peer::ReplicaReport) -> Option<(PartitionId, Replica
         peer::Condition::LostLog => Condition::LostLog,
         peer::Condition::Closed | peer::Condition::Unspecified => Condition::Closed,
     };
-    let final_repair = match report.final_repair() {
-        peer::FinalRepair::Unspecified => FinalRepair::Unneeded,
-        peer::FinalRepair::Pending => FinalRepair::Pending,
-        peer::FinalRepair::Failed => FinalRepair::Failed,
-    };
     let told = ReplicaReport {
-        final_repair,
+        has_damage: report.has_damage,
+        is_held: report.held,
+        is_end_certain: report.certain_end,
         replica: ReplicaId(report.replica),
         condition,
         term: Term(report.term),

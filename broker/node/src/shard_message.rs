@@ -47,8 +47,8 @@ pub enum ShardMessage {
     CatalogConfirmed,
     /// A message about a transaction, for a partition if this broker leads it.
     Transaction(PartitionId, Box<peer::Transaction>),
-    /// The controller is on this broker, and a recovery will keep this replica.
-    FinalRepair { partition: PartitionId, replica: ReplicaId, sources: Vec<ReplicaId> },
+    /// The controller orders a replica to stay out of Raft, because a recovery will follow.
+    Hold { partition: PartitionId, replica: ReplicaId },
     /// All replicas of a shard that have no leader or do not take part.
     Reports {
         shard: ShardId,

@@ -48,14 +48,8 @@ pub const REPAIR_FAILURE_EXPIRY_TICKS: u64 = 3 * REPAIR_RETRY_TICKS;
 /// How much a replica verifies for one request of another, which sends about one a second. It always finishes a file.
 pub const VERIFICATION_STEP_BYTES: usize = 64 * 1024 * 1024;
 
-/// Ticks for which a final repair waits for a silent source. It is less than a client's default timeout.
-pub const FINAL_REPAIR_SILENCE_TICKS: u64 = 150;
-
-/// Ticks after the controller's last order for which a replica that has finished its final repair stays out of Raft.
-pub const FINAL_REPAIR_HOLD_TICKS: u64 = 300;
-
-/// Ticks for which a recovery does not wait for a final repair again, after one has failed.
-pub const FINAL_REPAIR_FAILED_TICKS: u64 = 600;
+/// Ticks after the controller's last order for which a replica stays out of Raft. A recovery's command follows within seconds.
+pub const RECOVERY_HOLD_TICKS: u64 = 300;
 
 /// Indexes that a control log skips when it goes on without entries that it lost: they may have been used.
 pub const CONTROL_ENTRIES_LEFT_OUT: u64 = 1_000_000;

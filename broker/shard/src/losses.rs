@@ -25,6 +25,11 @@ impl OpenLog {
         self.config.compacts || self.log.has_clean_range() || self.log.reader().is_compacted()
     }
 
+    /// The command that recovers this partition without the replicas that do not respond.
+    pub(super) fn recover_command(&self, partition: PartitionId) -> String {
+        format!("`caudal cluster recover {}:{} --accept-loss`", self.topic, partition.partition)
+    }
+
     /// The command that accepts a loss in this log.
     pub(super) fn accept_loss_command(&self, partition: PartitionId) -> String {
         format!("`caudal cluster accept-loss {}:{}`", self.topic, partition.partition)

@@ -30,7 +30,7 @@ impl Shard {
                 self.read(partition, from, to, Work::CatchUp { incarnation, can_wait });
             }
             Output::RepairMessage(partition, message) => self.repair_message(now, partition, *message),
-            Output::FinalRepair { partition, sources } => self.begin_final_repair(now, partition, sources),
+            Output::Hold { partition, has_leader } => self.hold_for_recovery(now, partition, has_leader),
             Output::TailConfirmed(partition) => self.change(partition, MetaField::DoubtfulTail(false)),
             Output::Clean(partition, output) => self.clean_output(now, partition, output),
             Output::Tier(partition, output) => self.tier_output(now, partition, *output),

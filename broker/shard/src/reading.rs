@@ -47,12 +47,8 @@ pub(super) enum Work {
     Repair { number: u64, stretch: Stretch, producers: Option<Vec<ProducerFrame>> },
     /// Continues a repair with entries of another replica.
     GoOn { number: u64, rebuild: Box<Rebuild>, prev: Option<u32>, entries: Vec<Entry> },
-    /// Continues a repair without entries that no replica will ever have.
-    GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
-    /// The same, for entries whose loss an operator has accepted.
+    /// Continues a repair without entries that a recovery has given up.
     GiveUp { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
-    /// Ends a repair that has fetched only some of its entries.
-    FinishPartly { number: u64, rebuild: Box<Rebuild> },
     /// Reads records of a compacted partition for a replica that lacks them.
     ReadClean {
         to: ReplicaId,
@@ -77,10 +73,8 @@ impl LogRead {
             | Work::Verify(_)
             | Work::Repair { .. }
             | Work::GoOn { .. }
-            | Work::FinishPartly { .. }
             | Work::GiveUp { .. }
-            | Work::StoreClean { .. }
-            | Work::GoOnWithout { .. } => None,
+            | Work::StoreClean { .. } => None,
         }
     }
 
@@ -146,12 +140,6 @@ impl LogRead {
             }
             Work::GiveUp { number, rebuild, lost } => {
                 repair_work(partition, number, || rebuild.give_up(lost))
-            }
-            Work::FinishPartly { number, rebuild } => {
-                repair_work(partition, number, || rebuild.finish_partly())
-            }
-            Work::GoOnWithout { number, rebuild, lost } => {
-                repair_work(partition, number, || rebuild.go_on_without(lost))
             }
         }
     }

@@ -5,17 +5,17 @@
 //! 3. the segment is built anew beside the old one, on another thread, and checked against the chain value at its end;
 //! 4. a job puts it in the place of the damaged one.
 //!
-//! Readers wait meanwhile. They get an error only for records that every replica has confirmed to be lost.
+//! Readers wait meanwhile. A repair only restores: entries that no replica has stay missing until a [recovery] gives them up.
 
 mod failures;
 mod fetching;
-mod final_repair;
 mod history;
 mod last_resort;
 mod later_start;
 mod lending;
 mod peer_check;
 mod quarantine;
+mod recovery;
 mod reporting;
 mod state;
 mod verdict;
@@ -56,13 +56,17 @@ pub enum RepairStep {
 struct Repair {
     number: u64,
     stretch: Stretch,
-    /// How many earlier attempts built a wrong file. Each attempt asks another replica first.
-    attempt: usize,
     /// The replica that sent the last entries. It is asked first for those up to this index.
     source: Option<(ReplicaId, Index)>,
     /// Set if the stretch begins at another replica's log start.
     start: Option<Box<peer::Snapshot>>,
     history: History,
+}
+
+impl Repair {
+    fn new(number: u64, stretch: Stretch) -> Repair {
+        Repair { number, stretch, source: None, start: None, history: History::default() }
+    }
 }
 
 /// What a repair waits for.
@@ -88,7 +92,7 @@ impl Shard {
             }
         }
         self.expire_failures();
-        self.look_at_final_repairs(now, &all);
+        self.report_repairs(now, &all);
         for partition in all {
             match &self.repairs.state(partition).running {
                 Some((_, Waits::Entries(fetch))) if fetch.due <= self.ticks => self.ask_next(now, partition),
@@ -170,9 +174,7 @@ impl Shard {
         if self.repairs.state(partition).is_cancelled || self.has_job_of(Owner::Unfinished(partition)) {
             return;
         }
-        let number = self.repairs.next_number();
-        let repair =
-            Repair { number, stretch, attempt: 0, source: None, start: None, history: History::default() };
+        let repair = Repair::new(self.repairs.next_number(), stretch);
         // A replica that has not applied the trim yet would send entries for which this disk has no space.
         match self.latest_start(partition).filter(|start| start.index >= first_damaged.0) {
             Some(start) => self.adopt_start(now, partition, repair, None, start),
@@ -190,8 +192,7 @@ impl Shard {
         peers.up.is_empty() && !peers.is_any_down
     }
 
-    fn start_attempt(&mut self, partition: PartitionId, mut repair: Repair) {
-        repair.history.begin_attempt();
+    fn start_attempt(&mut self, partition: PartitionId, repair: Repair) {
         let producers = repair.start.as_deref().and_then(producers_of);
         self.work_on(partition, Work::Repair { number: repair.number, stretch: repair.stretch, producers });
         self.repairs.run(partition, repair, Waits::Work);
@@ -206,11 +207,11 @@ impl Shard {
     ) {
         let stretch = repair.stretch;
         let Some(open) = self.logs.get(&partition) else { return };
-        let segment = stretch.sequence();
-        let place = format!("{}:{}", open.topic, partition.partition);
         match progress {
             Ok(Progress::Lacks(rebuild, run)) => {
-                self.begin_fetching(now, partition, repair, Some(rebuild), run)
+                let fetch = Fetch::new(self.repairs.next_request(now), rebuild, run, self.ticks);
+                self.repairs.run(partition, repair, Waits::Entries(fetch));
+                self.ask_next(now, partition);
             }
             Ok(Progress::Built(built)) => match &repair.start {
                 Some(start) => {
@@ -224,56 +225,17 @@ impl Shard {
                 self.repairs.state(partition).failure = None;
                 self.mended(now, partition);
             }
-            Ok(Progress::Differs(_)) if repair.attempt + 1 < self.node.repair_peers(partition).up.len() => {
-                mark!("repair: the checksum chain rejects another replica's entries");
-                self.start_attempt(partition, Repair { attempt: repair.attempt + 1, source: None, ..repair });
-            }
             Ok(Progress::Differs(rebuild)) => {
-                if repair.history.reject_unproven(rebuild.first_unconfirmed())
-                    || repair.history.reject_discarded()
-                {
-                    return self.start_attempt(partition, Repair { attempt: 0, source: None, ..repair });
+                if repair.history.reject_contradicted(rebuild.first_unconfirmed()) {
+                    mark!("repair: the checksum chain rejects another replica's entries");
+                    return self.start_attempt(partition, Repair { source: None, ..repair });
                 }
-                tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
-                self.fail_final_repair(partition, "the other replicas have another history");
-                self.remove_unfinished(partition, Some(&rebuild));
-                self.begin_fetching(
-                    now,
-                    partition,
-                    repair,
-                    None,
-                    (stretch.last_index(), stretch.last_index()),
-                );
-            }
-            Ok(Progress::Unread(rebuild)) => {
-                tracing::error!(partition = %place, segment, "cannot rebuild a segment whose damaged records no other replica has: part of it is unreadable, \
-                     or a file with another name has its header; fix the disk or move that file away, then \
-                     restart the broker");
-                self.repairs.state(partition).is_unread = true;
-                if open.meta.can_be_quarantined(partition) {
-                    open.log.put_off(&stretch, self.ticks + REPAIR_AGAIN_TICKS);
-                    self.fail_final_repair(partition, "part of a segment cannot be read");
-                    self.tell_unavailable(partition, &stretch);
-                } else {
-                    self.give_up(now, partition, &stretch);
-                }
-                self.remove_unfinished(partition, Some(&rebuild));
+                self.remove_unfinished(partition, &rebuild);
+                let error = io::Error::other("the remaining entries of the segment do not match the log");
+                self.repair_failed(now, partition, &stretch, error);
             }
             Err(error) => self.repair_failed(now, partition, &stretch, error),
         }
-    }
-
-    fn begin_fetching(
-        &mut self,
-        now: Now,
-        partition: PartitionId,
-        repair: Repair,
-        rebuild: Option<Box<Rebuild>>,
-        run: (Index, Index),
-    ) {
-        let fetch = self.new_fetch(now, rebuild, run);
-        self.repairs.run(partition, repair, Waits::Entries(fetch));
-        self.ask_next(now, partition);
     }
 
     fn install(&mut self, partition: PartitionId, repair: Repair, built: Built) {
@@ -311,8 +273,6 @@ impl Shard {
             }
             (JobDone::Done, Waits::Place(built)) => {
                 open.log.installed(&repair.stretch, &built);
-                // Followers must get what the log has now. An original entry cannot follow a loss entry that covers its offsets.
-                self.log_event(now, partition, LogEvent::Rebuilt(repair.stretch.last_index()));
                 self.tell_installed(partition, &repair.stretch, &built);
                 self.mended(now, partition);
             }
@@ -320,8 +280,8 @@ impl Shard {
         }
     }
 
-    fn remove_unfinished(&mut self, partition: PartitionId, rebuild: Option<&Rebuild>) {
-        if let Some(file) = rebuild.and_then(Rebuild::unfinished) {
+    fn remove_unfinished(&mut self, partition: PartitionId, rebuild: &Rebuild) {
+        if let Some(file) = rebuild.unfinished() {
             self.job(
                 Owner::Unfinished(partition),
                 Job::Remove { partition, files: vec![file], lasting: false },

@@ -68,14 +68,16 @@ impl Shard {
         partition: PartitionId,
         (successor, adopted): (SuccessorReplica, Option<Adopted>),
     ) {
+        self.hand_over_damage(partition);
         let open = self.logs.take_open(&partition).map(|open| open.meta);
         let closed = self.logs.take_found(&partition).map(|found| found.meta);
         let moving = self.logs.take_restarting(&partition).map(|restarting| restarting.into_meta(partition));
         let reopening = self.logs.take_reopening(&partition);
-        let Some(meta) = open.or(closed).or(moving).or(reopening) else { return };
+        let Some(meta) = open.or(closed).or(moving).or(reopening) else {
+            return self.repairs.remove(partition);
+        };
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
-        self.repairs.remove(partition);
         let taking_over = TakeOver { successor, adopted, meta, recorded: None };
         self.logs.set(partition, LogState::TakingOver(Box::new(taking_over)));
         self.continue_take_over(now, partition);
@@ -88,6 +90,7 @@ impl Shard {
         }
         if let Err(why) = self.record_successor(now, partition) {
             self.logs.take_taking_over(&partition);
+            self.repairs.remove(partition);
             self.log_event(now, partition, LogEvent::OpenFailed(why));
         }
     }

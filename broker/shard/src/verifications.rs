@@ -125,7 +125,7 @@ impl Shard {
         };
         let reader = open.log.reader();
         let is_repairing = reader.has_pending_repair(false) || self.repairs.has_failed(partition);
-        let is_damaged = !reader.unaccepted_damage().is_empty();
+        let is_damaged = !reader.unaccepted_damage().is_empty() || reader.lacks_records();
         // The repair would wait for ever for a stopped broker that is being removed.
         let peers = self.node.repair_peers(partition);
         let is_given_up = peers.is_any_down && !peers.is_any_expected_back;

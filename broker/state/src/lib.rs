@@ -77,8 +77,7 @@ pub use rebuild::{
     BrokerReport, LogReport, PartitionWithoutQuorum, PlanError, RebuildPlan, RebuildSummary, RedirectedMove,
 };
 pub use recovery::{
-    Condition, Evidence, FinalRepair, Recovery, RecoverySpec, RemoteConflict, ReplicaReport,
-    SuccessorReplica, Survivor,
+    Condition, Evidence, Recovery, RecoverySpec, RemoteConflict, ReplicaReport, SuccessorReplica, Survivor,
 };
 pub use remote::{FoundTopic, RemoteChange, RemoteCommand, RemoteDeletion, RemoteRequest, Takeover};
 pub use request::{

@@ -56,16 +56,6 @@ impl Condition {
     }
 }
 
-/// Before a recovery keeps a damaged log, that replica fetches what the other remaining ones have, and gives up the rest.
-/// Of two equally long logs, the recovery prefers the one with the greater value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FinalRepair {
-    Failed,
-    Pending,
-    /// The replica knows of no damage, or is of a release that cannot do this.
-    Unneeded,
-}
-
 /// A broker's report about its own replica that has no leader or does not take part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaReport {
@@ -84,7 +74,12 @@ pub struct ReplicaReport {
     pub missing_entries: u64,
     /// How many offsets of a compacted partition it has yet to fetch from another replica.
     pub missing_offsets: u64,
-    pub final_repair: FinalRepair,
+    /// Whether it knows of damaged entries.
+    pub has_damage: bool,
+    /// Whether it stays out of Raft for a recovery.
+    pub is_held: bool,
+    /// Whether its log reaches every entry that it has acknowledged, and it has never shown records that were not committed.
+    pub is_end_certain: bool,
     /// The voters that it knows.
     pub voters: Voters,
 }
@@ -105,6 +100,8 @@ pub struct Evidence {
     pub told: Option<(Term, Offset)>,
     /// Recent reports about the partition's replicas.
     pub reports: Vec<ReplicaReport>,
+    /// The state of the last leader's log, if no responding replica could send one of its damaged entries.
+    pub missing: Option<ReplicaReport>,
     /// Brokers that are down.
     pub down: Vec<NodeId>,
     /// Set to recover a partition that has a leader.
@@ -156,10 +153,10 @@ pub struct Recovery {
     pub resume_at: Offset,
     /// The state of each replica.
     pub replicas: Vec<Survivor>,
-    /// The replicas from which the kept one must first fetch its damaged entries.
+    /// The replicas from whose logs the successor fetches its damaged entries.
     pub sources: Vec<ReplicaId>,
-    /// Whether it has just failed to do so. `sources` is empty then.
-    pub has_failed_to_fetch: bool,
+    /// A broker whose replica must be held out of Raft before the command is issued.
+    pub waits_for: Option<NodeId>,
     /// The brokers of the new replicas; the successor is on the first.
     pub to: Vec<NodeId>,
 }
@@ -172,6 +169,9 @@ pub struct RecoverySpec {
     pub before: Vec<ReplicaId>,
     /// The brokers of the new replicas; the successor is on the first.
     pub to: Vec<NodeId>,
+    /// Other brokers that keep their logs until the successor has verified its own. They get new replicas that never join. From
+    /// format level 5.
+    pub lenders: Vec<NodeId>,
     /// The replica whose log the successor takes over; `None` if it begins empty.
     pub of: Option<ReplicaId>,
     /// The successor's term is at least this one.
@@ -183,19 +183,27 @@ pub struct RecoverySpec {
 }
 
 impl Evidence {
-    /// The replica with the most entries, by the rule that voters use to choose a leader. But one that lacks fewer compacted
-    /// records ranks first: these are older than any entry, and may be the only record of their keys.
-    pub(super) fn best(&self) -> Option<&ReplicaReport> {
+    /// The replica with the most entries, by the rule that voters use to choose a leader. Unless the successor can fetch from the
+    /// others, one that lacks fewer compacted records ranks first: these may be the only records of their keys.
+    pub(super) fn best(&self, can_fetch: bool) -> Option<&ReplicaReport> {
         self.with_logs().max_by_key(|report| {
-            let state = (report.final_repair, report.condition == Condition::Whole);
-            (Reverse(report.missing_offsets), report.last_term, report.last_index, state, report.replica)
+            let compacted = Reverse(report.missing_offsets);
+            let state = (compacted, !report.has_damage, report.condition == Condition::Whole);
+            ((!can_fetch).then_some(compacted), report.last_term, report.last_index, state, report.replica)
         })
     }
 
-    /// The replicas that may have entries which are damaged in the best one.
+    /// Whether the recovery must keep the other logs, and let the successor give up the damaged entries that they lack too.
+    pub(super) fn needs_sources(&self) -> bool {
+        let is_damaged =
+            self.best(false).is_some_and(|best| best.has_damage && !self.sources(best).is_empty());
+        is_damaged || self.missing.is_some() || self.reports.iter().any(|report| report.is_held)
+    }
+
+    /// The other replicas that can lend entries. An empty one may have discarded logs.
     pub(super) fn sources(&self, best: &ReplicaReport) -> Vec<ReplicaId> {
-        let others = self.with_logs().map(|report| report.replica).filter(|replica| *replica != best.replica);
-        others.filter(|_| best.final_repair == FinalRepair::Pending).collect()
+        let readable = self.reports.iter().filter(|report| report.condition.is_readable());
+        readable.map(|report| report.replica).filter(|replica| *replica != best.replica).collect()
     }
 
     /// A replica that never received a snapshot has no log to take over, and does not know the voters.

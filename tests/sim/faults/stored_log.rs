@@ -1,6 +1,5 @@
 //! Finds the entries of a log on a disk, so that damage can be aimed at them and its effect can be judged.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -79,18 +78,6 @@ impl StoredLog {
     pub(crate) fn last_trim(&self, fs: &LyingFs) -> Option<i64> {
         let trims = self.frames.iter().filter(|frame| frame.header.kind == Kind::SetLogStart);
         trims.filter_map(|frame| frame.read_offset(fs)).max()
-    }
-
-    /// The index of each intact loss entry that has replaced a damaged one, with the chain values before and after it.
-    pub(crate) fn loss_entries(&self, fs: &LyingFs) -> BTreeSet<(Index, u32, u32)> {
-        let mut found = BTreeSet::new();
-        for frame in &self.frames {
-            let header = &frame.header;
-            if header.kind == Kind::Loss && header.max_timestamp >= 0 && frame.read_offset(fs).is_some() {
-                found.insert((header.index, header.prev, header.crc));
-            }
-        }
-        found
     }
 
     /// The frames that overlap a range of a file; `None` if the range may also contain some that were not found.

@@ -9,7 +9,7 @@ use crate::world::{World, record_partitions};
 /// Longer than a repair must fail before its replica is replaced, and than the others then need to verify their logs.
 const DELAY_SECONDS: u64 = 80;
 
-/// Enough for a final repair to begin, and to fail.
+/// Enough for a successor to begin its repair, and to fail.
 const FULL_SECONDS: u64 = 5;
 
 /// By default, nothing goes wrong.
@@ -18,12 +18,10 @@ pub(crate) struct Setbacks {
     /// For how much longer the operator ignores a repair that needs disk space.
     delay_seconds: u64,
     is_delaying: bool,
-    /// Whether the disk of the kept replica fills up before the next final repair.
+    /// Whether the disk of the kept replica fills up during the next recovery.
     fills_disk: bool,
     /// That host, and for how much longer its disk is full.
     full_disk: Option<(usize, u64)>,
-    /// Whether the operator recovers a partition although its final repair has failed, instead of waiting for another one.
-    accepts_failure: bool,
 }
 
 impl Setbacks {
@@ -34,7 +32,6 @@ impl Setbacks {
             is_delaying: false,
             fills_disk: rng.once_in(2),
             full_disk: None,
-            accepts_failure: rng.once_in(2),
         }
     }
 
@@ -60,18 +57,15 @@ impl World {
         delays
     }
 
-    /// Called after a dry run. Returns whether the operator goes on with the recovery.
-    pub(super) fn proceeds_with(&mut self, plan: &Recovery) -> bool {
+    /// Called after a dry run.
+    pub(super) fn hinder_recovery(&mut self, plan: &Recovery) {
         let setbacks = &mut self.operator.setbacks;
-        if !plan.sources.is_empty() && std::mem::take(&mut setbacks.fills_disk) {
+        if !plan.sources.is_empty() && plan.waits_for.is_none() && std::mem::take(&mut setbacks.fills_disk) {
             let at = plan.node.0 as usize - 1;
-            tracing::info!("the disk of host {at} fills up before its final repair");
+            tracing::info!("the disk of host {at} fills up before its recovery");
             self.hosts[at].fs.set_quota(Some(self.hosts[at].fs.used()));
             setbacks.full_disk = Some((at, FULL_SECONDS));
         }
-
-        // Within the budget, nothing may be given up.
-        !plan.has_failed_to_fetch || (setbacks.accepts_failure && self.copies.is_some())
     }
 
     /// Called once a second.

@@ -1,6 +1,6 @@
 //! Damage on one of three brokers must not stop a partition for longer than a failover, or a repair.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use caudal_broker::ids::{Index, PartitionId};
 
@@ -8,7 +8,6 @@ use super::healing::{Healing, has_converged_without, pulse};
 use super::narrator::Narrator;
 use crate::agreement::standing;
 use crate::faults::damage::AIMS;
-use crate::faults::stored_log::StoredLog;
 use crate::world::{PARTITIONS, World, partition_id, record_partitions};
 
 /// Enough for several elections with split votes.
@@ -77,22 +76,11 @@ pub(super) fn require_leaders_after_shutdown(cluster: &mut dyn Healing) {
     let down = world.other_host(at);
     tracing::info!("host {at} shuts down and is damaged, and must not need host {down}");
     world.crash(down);
-    let before: Vec<_> =
-        record_partitions().into_iter().map(|id| (id, loss_entries(world, at, id))).collect();
     if !world.shut_down_and_damage(at) {
         return;
     }
 
-    // Guarantee 8: a damaged loss entry needs a replica that has the same one.
-    let running = (0..3).find(|host| ![at, down].contains(host)).expect("three hosts");
-    let mut waiting = Vec::new();
-    for (id, entries) in before {
-        let damaged = &entries - &loss_entries(world, at, id);
-        if damaged.is_subset(&loss_entries(world, running, id)) {
-            waiting.push(id);
-        }
-    }
-
+    let mut waiting = record_partitions().to_vec();
     let mut narrator = Narrator::default();
     for _ in 0..STEP_DOWN_TICKS {
         pulse(cluster, &mut narrator);
@@ -113,11 +101,6 @@ pub(super) fn require_leaders_after_shutdown(cluster: &mut dyn Healing) {
         "no leader after a graceful shutdown of broker {at}: {:?}, {state}",
         world.health_report()
     ));
-}
-
-fn loss_entries(world: &World, at: usize, id: PartitionId) -> BTreeSet<(Index, u32, u32)> {
-    let fs = &world.hosts[at].fs;
-    StoredLog::read(fs, id).map(|log| log.loss_entries(fs)).unwrap_or_default()
 }
 
 fn end_of_leader(world: &World, id: PartitionId) -> Option<Index> {

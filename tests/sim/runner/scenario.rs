@@ -199,7 +199,6 @@ impl Scenario {
         world.meta_bytes = self.meta_bytes;
         world.damage.has_one_bad_disk = self.bad_disk.is_some();
         world.copies = self.has(Fault::LastCopies).then(Copies::default);
-        world.agreement.allows_losses = world.copies.is_some();
         world.rolls_often = self.has(Fault::DeletedFiles);
         world.traced = self.is_hashed;
         if self.seed >= FIRST_SEVERE_SEED {

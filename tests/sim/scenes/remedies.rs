@@ -18,7 +18,6 @@ fn with_records(brokers: usize) -> (World, PartitionId) {
     let mut world = World::new(7, brokers);
     world.settings.push(("segment.ms", "60000"));
     world.copies = Some(Copies::default());
-    world.agreement.allows_losses = true;
     world.found();
     world.network.faulty = false;
     world.pulses(30);

@@ -49,7 +49,7 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
             (Reason::LeaderNotReady, Again)
         }
         Refusal::RecoveryWaits { .. } | Refusal::OidcUnavailable => (Reason::LeaderNotReady, Again),
-        Refusal::RecoveryIncomplete { .. } => (Reason::PartitionClosed, Operator),
+        Refusal::RecoveryNeedsUpgrade { .. } => (Reason::PartitionClosed, Operator),
         Refusal::OldBroker { .. } => (Reason::OldBroker, Wrong),
         Refusal::WrongCluster => (Reason::WrongCluster, Elsewhere),
         Refusal::CannotRemove { .. } => (Reason::CannotRemoveNode, Wrong),
@@ -272,7 +272,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::Registry(refusal) => values([("error_code", &refusal.code())]),
         Refusal::Access(refusal) => about_access(refusal),
         Refusal::PartitionClosed { why } | Refusal::RemoteUnavailable { why } => values([("why", why)]),
-        Refusal::RecoveryIncomplete { .. } => values([("why", refusal)]),
+        Refusal::RecoveryNeedsUpgrade { .. } => values([("why", refusal)]),
         Refusal::Batch(_)
         | Refusal::TransactionsUnsupported
         | Refusal::LeaderNotReady

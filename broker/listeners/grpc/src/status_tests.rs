@@ -42,7 +42,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::MajorityIntact { partition: "t:1".into(), why: why() },
         Refusal::Unheard { partition: "t:1".into(), node: NodeId(2) },
         Refusal::RecoveryWaits { partition: "t:1".into(), node: NodeId(2) },
-        Refusal::RecoveryIncomplete { partition: "t:1".into(), node: NodeId(2) },
+        Refusal::RecoveryNeedsUpgrade { partition: "t:1".into(), without: vec![NodeId(2)] },
         Refusal::TopicExists { name: name() },
         Refusal::InvalidPartitions { asked: 0, why: why() },
         Refusal::InvalidReplicas { asked: 2, why: why() },

@@ -16,8 +16,8 @@ use crate::{
 /// The result of [`DiscardedLogs::lend`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum DiscardedLoan {
-    /// At least the first requested entry, and the chain value before it. Those up to `shared_to` precede an entry of the
-    /// requester's term.
+    /// At least the first requested entry, and the chain value before it. Those up to `shared_to` are committed, or precede
+    /// an entry of the requester's term.
     Entries { prev: u32, entries: Vec<Entry>, shared_to: Index },
     /// No discarded log has the requested entries up to this one.
     LacksTo(Index),
@@ -81,7 +81,7 @@ impl DiscardedLogs {
         max_bytes: usize,
     ) -> io::Result<DiscardedLoan> {
         let mut lacks_to = last;
-        for (home, _) in self.readable() {
+        for (home, commit) in self.readable() {
             let Some(Recovered { log, .. }) = self.open(home)? else { continue };
             let first_index = log.start().first_index;
             if first < first_index {
@@ -92,7 +92,7 @@ impl DiscardedLogs {
             let range = (first, last.min(log.written()));
             match unless_unreadable(log.reader().lend(&stretch, range, max_bytes))? {
                 Some(Loan::Entries { prev, entries }) => {
-                    let shared_to = log.first_of_term(later_term).unwrap_or_default();
+                    let shared_to = commit.max(log.first_of_term(later_term).unwrap_or_default());
                     return Ok(DiscardedLoan::Entries { prev, entries, shared_to });
                 }
                 Some(Loan::DamagedTo(index)) => lacks_to = lacks_to.min(index),

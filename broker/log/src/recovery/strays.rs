@@ -4,7 +4,6 @@
 //! if that is free. If it is not free, the file is a copy and is set aside; so is a file of another log. A file without a
 //! segment's name is used only if a segment is missing, because people make copies.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use super::OpenError;
@@ -74,21 +73,6 @@ pub(super) fn sort_out(fs: &dyn Fs, dir: &Path, log: &SegmentHeader) -> Result<V
     }
     fs.sync_dir(dir).map_err(OpenError::io(dir))?;
     Ok(strays)
-}
-
-/// Whether the segment's name belongs to another segment's file, or its header is in a file with another name. The next start
-/// will correct that.
-///
-/// # Errors
-/// The file system fails.
-pub(crate) fn is_misplaced(fs: &dyn Fs, dir: &Path, segment: &SegmentHeader) -> io::Result<bool> {
-    let own = paths::segment_path(dir, segment.sequence);
-    let names = fs.list(dir)?.into_iter();
-    let mut files = names.filter(|name| may_be_segment(name));
-    Ok(files.any(|name| {
-        let path = dir.join(name);
-        header_of(fs, &path).is_some_and(|found| (found == *segment) != (path == own))
-    }))
 }
 
 impl Stray {

@@ -17,6 +17,8 @@ pub(crate) struct DamagedEntries {
     lost: Damage,
     /// Records that no responding replica has.
     unavailable: Damage,
+    /// Whether every replica lacks an entry that the repair needs.
+    pub(crate) awaits_recovery: bool,
     /// Entries of `waiting` for which a repair has found no copy.
     given_up: BTreeSet<Index>,
     /// The intact batches that reads have failed at, because their transaction's marker may be lost.

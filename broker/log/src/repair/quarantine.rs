@@ -17,7 +17,7 @@ impl Log {
         self.is_quarantined = self.is_damaged() && !self.lost_end;
     }
 
-    /// Quarantines a log that a recovery will keep, even if it has no damage or has lost its end.
+    /// Quarantines a log that is held for a recovery, even if it has no damage.
     pub fn quarantine_for_recovery(&mut self) {
         self.is_quarantined = true;
     }

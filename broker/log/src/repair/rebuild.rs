@@ -13,7 +13,6 @@ use super::sources::Sources;
 use crate::contents::Contents;
 use crate::gather::Gather;
 use crate::producers::{ProducerFold, ProducerFrame};
-use crate::recovery::is_misplaced;
 use crate::remains::Remains;
 use crate::shared::Shared;
 use crate::{Entry, FRAME_HEADER_BYTES, File, OffsetRange, OpenMode, Reader, Tip, paths};
@@ -32,8 +31,6 @@ pub enum Progress {
     Built(Built),
     /// The file that was built from these entries does not hold what the log held.
     Differs(Box<Rebuild>),
-    /// Some entries could not be read, but a later start may find them: they must not be replaced.
-    Unread(Box<Rebuild>),
 }
 
 /// A new file that can be installed.
@@ -44,8 +41,6 @@ pub struct Built {
     pub(super) has_all_producers: bool,
     /// The records that this repair has replaced with loss entries.
     pub lost: Vec<OffsetRange>,
-    /// Whether it still has damaged entries.
-    pub is_partial: bool,
 }
 
 /// A new file that is being written.
@@ -59,8 +54,6 @@ pub struct Rebuild {
     gather: Gather,
     /// Entries after `contents` that no replica has, each with its term. Their replacements depend on the entry after them.
     unreplaced: Vec<(Index, Term)>,
-    /// The positions, in the new and in the old file, of the last frame that has confirmed entries from another replica.
-    confirmed: Option<(u64, u64)>,
     /// The first of the entries at the end of `contents` that came from other replicas, and that no local frame has confirmed.
     first_unconfirmed: Option<Index>,
     lost: Vec<OffsetRange>,
@@ -93,7 +86,6 @@ impl Reader {
             gather: Gather::default(),
             sources,
             unreplaced: Vec::new(),
-            confirmed: None,
             first_unconfirmed: None,
             lost: Vec::new(),
         });
@@ -116,8 +108,7 @@ impl Reader {
 }
 
 impl Rebuild {
-    /// Continues with consecutive entries of another replica. `prev` is the chain value before them, which release 0.6.0 does
-    /// not send.
+    /// Continues with consecutive entries of another replica. `prev` is the chain value before them.
     ///
     /// # Errors
     /// The file system fails; then nothing is left of the new file.
@@ -131,28 +122,10 @@ impl Rebuild {
         }
         self.finish().map_err(|error| self.fail(error))?;
         let Rebuild { contents, has_all_producers, lost, .. } = *self;
-        Ok(Progress::Built(Built {
-            contents: Box::new(contents),
-            has_all_producers,
-            lost,
-            is_partial: false,
-        }))
+        Ok(Progress::Built(Built { contents: Box::new(contents), has_all_producers, lost }))
     }
 
-    /// Continues without the first needed entries, because no replica will ever have them. Other entries replace them.
-    ///
-    /// # Errors
-    /// Like [`Rebuild::go_on`].
-    pub fn go_on_without(self: Box<Self>, lost: Vec<(Index, Term)>) -> io::Result<Progress> {
-        let Shared { fs, dir, .. } = &*self.shared;
-        let misplaced = is_misplaced(&**fs, dir, &self.stretch.header).map_err(|error| self.fail(error))?;
-        if misplaced || self.sources.are_unreadable() {
-            return Ok(Progress::Unread(self));
-        }
-        self.give_up(lost)
-    }
-
-    /// Like [`Rebuild::go_on_without`], even if a later start might find the entries: an operator has accepted their loss.
+    /// Continues with loss entries in place of the first needed ones. Only the successor of a recovery may do that.
     ///
     /// # Errors
     /// Like [`Rebuild::go_on`].
@@ -168,44 +141,6 @@ impl Rebuild {
     /// The first entry that no chain value of this log has confirmed. If loss entries follow it, none ever will.
     pub fn first_unconfirmed(&self) -> Index {
         self.first_unconfirmed.unwrap_or(self.contents.tip.index.next())
-    }
-
-    /// Whether [`Rebuild::finish_partly`] would build a file with less damage than the old one.
-    pub fn has_progress(&self) -> bool {
-        self.confirmed.is_some() && self.lost.is_empty() && !self.sources.are_unreadable()
-    }
-
-    /// Completes the file with the rest of the old one, including its damage. The log must be opened again after it is installed.
-    ///
-    /// # Errors
-    /// Like [`Rebuild::go_on`].
-    pub fn finish_partly(mut self: Box<Self>) -> io::Result<Progress> {
-        mark!("repair: a segment is repaired in part");
-        self.copy_rest().map_err(|error| self.fail(error))?;
-        Ok(Progress::Built(Built {
-            contents: Box::new(self.contents),
-            has_all_producers: false,
-            lost: Vec::new(),
-            is_partial: true,
-        }))
-    }
-
-    fn copy_rest(&mut self) -> io::Result<()> {
-        let (mut to, mut from) =
-            self.confirmed.expect("invariant: only a repair with progress is finished partly");
-        let file = self.file.as_ref().expect("invariant: a repair writes its frames before it waits");
-        file.set_len(to)?;
-        loop {
-            let bytes = self.sources.bytes_at(from, WRITE_BYTES as usize)?;
-            if bytes.is_empty() {
-                break;
-            }
-            file.write_at(&[IoSlice::new(bytes)], to)?;
-            from += bytes.len() as u64;
-            to += bytes.len() as u64;
-        }
-        file.allocate(to + FRAME_HEADER_BYTES as u64)?;
-        file.sync()
     }
 
     /// The path of the new file, if there is one. It must be removed if the repair stops here.
@@ -262,12 +197,7 @@ impl Rebuild {
     fn confirm_received(&mut self) -> io::Result<()> {
         let Tip { index, chain, .. } = self.contents.tip;
         let has_header = self.sources.header(index)?.is_some_and(|header| header.crc == chain);
-        let next_position = self.sources.position_after(chain, index.next())?;
-        if let Some(old) = next_position {
-            self.confirmed = Some((self.contents.end, old));
-        }
-
-        if has_header || next_position.is_some() {
+        if has_header || self.sources.follows(chain, index.next())? {
             self.first_unconfirmed = None;
         } else {
             self.first_unconfirmed.get_or_insert(index);

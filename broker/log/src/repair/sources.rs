@@ -82,11 +82,6 @@ impl Sources {
         self.unnamed || self.files.iter().any(|source| !source.damaged.is_empty())
     }
 
-    /// Whether the disk cannot read a part of them. After the file system is mounted again, it may be able to.
-    pub(super) fn are_unreadable(&self) -> bool {
-        self.files.iter().any(|source| !source.pages.unreadable().is_empty())
-    }
-
     /// The first range of entries that no copy has.
     pub(super) fn lacking(&self) -> Option<(Index, Index)> {
         // Such a range begins with the stretch, or where the damage of a copy begins.
@@ -132,22 +127,14 @@ impl Sources {
         Ok(&[])
     }
 
-    /// The position of an entry's frame in the old file, if it follows this chain value.
-    pub(super) fn position_after(&mut self, chain: u32, index: Index) -> io::Result<Option<u64>> {
+    /// Whether an entry's header is intact in any copy, and follows this chain value.
+    pub(super) fn follows(&mut self, chain: u32, index: Index) -> io::Result<bool> {
         for source in &mut self.files {
             if source.seek(index)?.is_some_and(|header| header.prev == chain) {
-                return Ok(Some(source.cursor.1));
+                return Ok(true);
             }
         }
-        Ok(None)
-    }
-
-    /// Up to `length` bytes of the file, whether they are intact or not.
-    pub(super) fn bytes_at(&mut self, position: u64, length: usize) -> io::Result<&[u8]> {
-        match self.files.last_mut() {
-            Some(source) if position < source.pages.length() => source.pages.get(position, length),
-            _ => Ok(&[]),
-        }
+        Ok(false)
     }
 
     /// An entry with the chain value before it; `None` if it is damaged in every copy. A frame that may be a record's content

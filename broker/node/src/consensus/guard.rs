@@ -35,6 +35,10 @@ impl Guard {
         Guard { on, stored: on, marked: (marked > Term(0)).then_some(marked), ..Guard::default() }
     }
 
+    pub(crate) fn is_on(&self) -> bool {
+        self.on
+    }
+
     pub(super) fn is_new(&self) -> bool {
         self.on && !self.stored
     }

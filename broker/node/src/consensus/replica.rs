@@ -199,11 +199,6 @@ impl Replica {
         self
     }
 
-    /// Makes a leader read the applied entries up to `last` from its log when a follower needs them.
-    pub(crate) fn forget_recent(&mut self, last: Index) {
-        self.raw.mut_store().forget_recent(last);
-    }
-
     /// Whether a sync was asked for, and is not done.
     pub fn waits_for_disk(&self) -> bool {
         self.unpersisted.front().is_some_and(|ready| !self.pace.delays(ready.number))

@@ -188,11 +188,6 @@ impl Store {
         self.recent = recent;
     }
 
-    /// Drops the applied entries up to `last`.
-    pub(super) fn forget_recent(&mut self, last: Index) {
-        self.recent.drop_before(last.next());
-    }
-
     /// Frees the batches up to `written`, which can be read from the log. Applying a batch does not need it.
     pub(super) fn release_batches(&mut self, written: Index) {
         self.tail.retain(|entry| entry.kind != Kind::Batch || entry.index > written);

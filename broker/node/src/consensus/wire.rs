@@ -71,7 +71,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         placement_epoch: 0,
         usage: None,
         confirmation: None,
-        final_repair: None,
+        hold: None,
         guarded: false,
         marked: None,
         paced: false,

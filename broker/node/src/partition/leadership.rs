@@ -132,7 +132,8 @@ impl Partition {
         if live.leadership.awaits_verification(placement) && placement.voters.contains(&placement.here) {
             shard.outputs.push_back(Output::Verify(*id));
         }
-        let told = live.status(*id, placement, &followers, shard.ticks);
+        let missing = self.repair_status.lacks_entries.then(|| live.missing_report(*id));
+        let told = peer::PartitionStatus { missing, ..live.status(*id, placement, &followers, shard.ticks) };
         let is_due = repeats || live.leadership.told.as_ref() != Some(&told);
         if !(is_due && shard.has_peers) {
             return None;

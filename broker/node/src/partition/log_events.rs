@@ -36,10 +36,9 @@ impl Partition {
             LogEvent::Missing { range, asked } => self.request_clean_range(range, &asked, shard),
             LogEvent::CleanRead { to, range } => self.send_clean_range(to, range, shard),
             LogEvent::RepairMessage { to, message } => self.send_to(to, peer::Class::Bulk, *message, shard),
-            LogEvent::Rebuilt(last) => self.with_live(|live| live.replica.forget_recent(last)),
             LogEvent::Reopen => self.reopen_for_repair(shard),
             LogEvent::Irreparable(is_irreparable) => self.request_replacement(is_irreparable),
-            LogEvent::FinalRepair(state) => self.final_repair = state,
+            LogEvent::RepairStatus(status) => self.note_repair_status(status),
             LogEvent::LossAccepted(last, decisions) => {
                 self.abort_transactions_at_loss(now, (last, &decisions), disk, shard)
             }

@@ -26,6 +26,16 @@ pub struct RepairPeers {
     pub is_current: bool,
 }
 
+/// What the controller must know about the repair of a log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RepairStatus {
+    pub has_damage: bool,
+    /// Whether no responding replica can send a damaged entry that may be committed.
+    pub lacks_entries: bool,
+    /// Whether the replica stays out of Raft for a recovery.
+    pub is_held: bool,
+}
+
 impl RepairPeers {
     /// Whether `up` has all of them.
     pub fn is_complete(&self) -> bool {
@@ -73,11 +83,11 @@ impl Partition {
         peers
     }
 
-    /// Whether the log here is gone, and a move removes the replica instead of replacing it.
-    pub(crate) fn is_lost_and_leaving(&self) -> bool {
-        let is_closed = matches!(self.state, ReplicaState::Closed { .. });
-        let is_lost = self.left.as_ref().is_some_and(|left| left.condition == Condition::LostLog);
-        is_closed && is_lost && !self.placement.voters.contains(&self.placement.here)
+    /// An idle leader would not tell the controller.
+    pub(super) fn note_repair_status(&mut self, status: RepairStatus) {
+        if std::mem::replace(&mut self.repair_status, status) != status {
+            self.idle_timer.wake();
+        }
     }
 
     /// Addresses and sends a message that does not come from Raft.
@@ -97,8 +107,12 @@ impl Partition {
 
     /// Called instead of [`Partition::start`] if the log is quarantined.
     pub(crate) fn quarantine(&mut self, replica_start: &ReplicaStart, shard: &mut ShardState) {
-        let report =
-            ReplicaReport { condition: Condition::Damaged, ..status::without_its_end(replica_start) };
+        let is_end_certain = !replica_start.doubtful_tail && !replica_start.group.guard.is_on();
+        let report = ReplicaReport {
+            condition: Condition::Damaged,
+            is_end_certain,
+            ..status::without_its_end(replica_start)
+        };
         self.state = ReplicaState::Quarantined(Box::new(report));
         self.idle_timer.wake();
         self.publish(shard);
@@ -111,15 +125,11 @@ impl Partition {
         }
     }
 
-    /// Handles the controller's order to prepare for a recovery. It is outdated if the replica has a leader again.
-    pub(crate) fn order_final_repair(
-        &self,
-        replica: ReplicaId,
-        sources: Vec<ReplicaId>,
-        shard: &mut ShardState,
-    ) {
-        if replica == self.placement.here && self.report(&shard.down).is_some() {
-            shard.outputs.push_back(Output::FinalRepair { partition: self.id, sources });
+    /// Handles the controller's order to stay out of Raft.
+    pub(crate) fn hold(&self, replica: ReplicaId, shard: &mut ShardState) {
+        if replica == self.placement.here {
+            let has_leader = self.report(&shard.down).is_none();
+            shard.outputs.push_back(Output::Hold { partition: self.id, has_leader });
         }
     }
 

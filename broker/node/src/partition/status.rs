@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
-use caudal_broker_state::{Condition, FinalRepair, ReplicaReport};
+use caudal_broker_state::{Condition, ReplicaReport};
 use caudal_proto::peer;
 
 use super::cleaning::missing_offsets;
@@ -13,6 +13,7 @@ use crate::consensus::{FIRST_INDEX, Follower, voters_to_peer};
 use crate::event::{Effect, ReplicaStart};
 use crate::placement::ReplicaPlacement;
 use crate::reply::Published;
+use crate::reports::report_to_peer;
 use crate::shard_state::ShardState;
 use crate::stats::{Lag, Led, ShardStats};
 
@@ -111,7 +112,8 @@ impl Partition {
     /// The report for a replica that has no leader or does not take part; `None` for others.
     pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         let report = self.report_of_log(down)?;
-        Some(ReplicaReport { final_repair: self.final_repair, ..report })
+        let is_held = self.repair_status.is_held && matches!(self.state, ReplicaState::Quarantined(_));
+        Some(ReplicaReport { has_damage: self.repair_status.has_damage, is_held, ..report })
     }
 
     fn report_of_log(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
@@ -132,25 +134,7 @@ impl Partition {
                 let lacks_leader =
                     replica.leader().is_none_or(is_gone) || replica.is_learner_without_contact();
                 let stranded = !replica.is_leader() && lacks_leader;
-                stranded.then(|| ReplicaReport {
-                    replica: replica.id(),
-                    condition: if replica.has_doubtful_tail() {
-                        Condition::Damaged
-                    } else {
-                        Condition::Whole
-                    },
-                    term: replica.term(),
-                    last_index: replica.last_index(),
-                    last_term: replica.last_term(),
-                    log_start: live.log_start.offset(),
-                    next_offset: replica.offset_after(replica.last_index()),
-                    missing_entries: 0,
-                    missing_offsets: missing_offsets(
-                        live.clean_targets.as_ref().map(|targets| targets.own()),
-                    ),
-                    final_repair: FinalRepair::Unneeded,
-                    voters: replica.voters().clone(),
-                })
+                stranded.then(|| live.report())
             }
         }
     }
@@ -226,6 +210,30 @@ impl OpenReplica {
         self.leadership.is_behind(follower, self.is_complete(follower.replica), ticks)
     }
 
+    fn report(&self) -> ReplicaReport {
+        let replica = &self.replica;
+        ReplicaReport {
+            term: replica.term(),
+            last_index: replica.last_index(),
+            last_term: replica.last_term(),
+            log_start: self.log_start.offset(),
+            next_offset: replica.offset_after(replica.last_index()),
+            missing_offsets: missing_offsets(self.clean_targets.as_ref().map(|targets| targets.own())),
+            is_end_certain: !replica.has_doubtful_tail() && !replica.is_guarded(),
+            voters: replica.voters().clone(),
+            ..nothing_known(
+                replica.id(),
+                if replica.has_doubtful_tail() { Condition::Damaged } else { Condition::Whole },
+            )
+        }
+    }
+
+    /// What a leader adds to its status while entries are missing.
+    pub(super) fn missing_report(&self, id: PartitionId) -> Box<peer::ReplicaReport> {
+        let report = ReplicaReport { condition: Condition::Damaged, has_damage: true, ..self.report() };
+        Box::new(report_to_peer(id, &report))
+    }
+
     /// The status that a leader sends for its partition.
     pub(super) fn status(
         &self,
@@ -249,6 +257,7 @@ impl OpenReplica {
             placement_epoch: placement.epoch,
             replicas: placement.nodes.keys().map(|replica| replica.0).collect(),
             wanted: placement.voters.iter().map(|replica| replica.0).collect(),
+            missing: None,
         }
     }
 }
@@ -257,8 +266,6 @@ impl OpenReplica {
 pub(super) fn without_its_end(replica_start: &ReplicaStart) -> ReplicaReport {
     let group = &replica_start.group;
     ReplicaReport {
-        replica: group.replica,
-        condition: Condition::LostEnd,
         term: group.term,
         last_index: group.last_index,
         last_term: group.terms.last().map_or(group.start.prev_term, |(_, term)| *term),
@@ -266,8 +273,8 @@ pub(super) fn without_its_end(replica_start: &ReplicaStart) -> ReplicaReport {
         next_offset: replica_start.next_offset,
         missing_entries: replica_start.missing_entries,
         missing_offsets: missing_offsets(replica_start.clean.as_ref()),
-        final_repair: FinalRepair::Unneeded,
         voters: group.voters.clone(),
+        ..nothing_known(group.replica, Condition::LostEnd)
     }
 }
 
@@ -288,7 +295,9 @@ fn nothing_known(replica: ReplicaId, condition: Condition) -> ReplicaReport {
         next_offset: Offset(0),
         missing_entries: 0,
         missing_offsets: 0,
-        final_repair: FinalRepair::Unneeded,
+        has_damage: false,
+        is_held: false,
+        is_end_certain: false,
         voters: Default::default(),
     }
 }

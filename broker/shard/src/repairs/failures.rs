@@ -78,7 +78,6 @@ impl Shard {
         tracing::warn!(partition = %place, segment = stretch.sequence(), "cannot repair a damaged segment: {error}; the repair will be retried");
         open.log.put_off(stretch, self.ticks + REPAIR_RETRY_TICKS);
 
-        self.fail_final_repair(partition, &error.to_string());
         let request = self.repairs.next_request(now);
         let failure = match self.repairs.state(partition).failure.take() {
             Some(earlier) => Failure { error, last_tick: self.ticks, ..earlier },

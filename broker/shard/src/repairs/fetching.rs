@@ -2,24 +2,23 @@
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_base::mark;
-use caudal_broker_log::{Entry, Kind, Log, Rebuild};
+use caudal_broker_log::{Entry, Log, Rebuild};
 use caudal_broker_node::{LogEvent, Now, RepairPeers};
 use caudal_proto::peer::{self, Lack};
 
 use super::last_resort::LastResort;
 use super::lending::entry_from_peer;
-use super::verdict::{Responses, Verdict, verdict};
+use super::state::Waiting;
+use super::verdict::{Responses, Verdict, Wait, verdict};
 use super::{Repair, Waits};
 use crate::Shard;
 use crate::limits::{
-    FINAL_REPAIR_SILENCE_TICKS, REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS,
-    REPAIR_SILENCE_TICKS, SECOND_TICKS,
+    REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS, REPAIR_SILENCE_TICKS, SECOND_TICKS,
 };
 use crate::reading::Work;
 
 pub(super) struct Fetch {
-    /// `None` after the repair has failed: the responses then only show whether the others can do without this replica.
-    rebuild: Option<Box<Rebuild>>,
+    rebuild: Box<Rebuild>,
     /// The missing entries, both ends included.
     pub(super) run: (Index, Index),
     pub(super) request: u64,
@@ -36,6 +35,21 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
+    /// A fetch that is due at this tick.
+    pub(super) fn new(request: u64, rebuild: Box<Rebuild>, run: (Index, Index), tick: u64) -> Fetch {
+        Fetch {
+            rebuild,
+            run,
+            request,
+            asked: Vec::new(),
+            responses: Responses::new(),
+            last_resort: LastResort::default(),
+            began: tick,
+            due: tick,
+            is_paused: false,
+        }
+    }
+
     /// Makes a paused fetch begin at this tick.
     pub(super) fn end_pause(&mut self, tick: u64) {
         if self.is_paused {
@@ -50,10 +64,6 @@ impl Fetch {
         self.responses.retain(|replica, _| !is_outdated(*replica));
     }
 
-    pub(super) fn can_use_entries(&self) -> bool {
-        self.rebuild.is_some()
-    }
-
     /// The next request, for entries up to `limit` at most.
     pub(super) fn wanted(&self, log: &Log, limit: Index) -> peer::Entries {
         // After its damaged entries, an earlier replica is preferred again: the later ones may have another history.
@@ -61,11 +71,6 @@ impl Fetch {
         let last = self.lacked_to().clamp(first, last).min(limit);
         let later_term = log.known_term_from(last).map_or(0, |term| term.0);
         peer::Entries { first: first.0, last: last.0, request: self.request, later_term, discarded: false }
-    }
-
-    /// Whether a replica is down or has not responded.
-    fn misses_a_peer(&self, peers: &RepairPeers) -> bool {
-        peers.is_any_down || peers.up.iter().any(|replica| !self.responses.contains_key(replica))
     }
 
     /// The last entry that none of the responding replicas can send, from the first requested one on.
@@ -84,27 +89,6 @@ impl Fetch {
 }
 
 impl Shard {
-    /// A fetch that is due now.
-    pub(super) fn new_fetch(
-        &mut self,
-        now: Now,
-        rebuild: Option<Box<Rebuild>>,
-        run: (Index, Index),
-    ) -> Fetch {
-        let request = self.repairs.next_request(now);
-        Fetch {
-            rebuild,
-            run,
-            request,
-            asked: Vec::new(),
-            responses: Responses::new(),
-            last_resort: LastResort::default(),
-            began: self.ticks,
-            due: self.ticks,
-            is_paused: false,
-        }
-    }
-
     fn take_fetch(&mut self, partition: PartitionId) -> Option<(Repair, Fetch)> {
         match self.repairs.state(partition).running.take()? {
             (repair, Waits::Entries(fetch)) => Some((repair, fetch)),
@@ -125,8 +109,7 @@ impl Shard {
         let peers = self.node.repair_peers(partition);
         let (first, last) = fetch.run;
         let source = repair.source.filter(|(replica, until)| first <= *until && peers.up.contains(replica));
-        let in_turn = peers.up.iter().copied().cycle().skip(repair.attempt).take(peers.up.len());
-        let mut candidates = source.map(|(replica, _)| replica).into_iter().chain(in_turn);
+        let mut candidates = source.map(|(replica, _)| replica).into_iter().chain(peers.up.iter().copied());
         let next = candidates
             .find(|replica| !fetch.asked.contains(replica) && !fetch.responses.contains_key(replica));
         let Some(to) = next else {
@@ -147,8 +130,9 @@ impl Shard {
     /// Handles a response, even a late one.
     pub(super) fn fetched(&mut self, now: Now, partition: PartitionId, message: peer::Message) {
         let Some(open) = self.logs.get(&partition) else { return };
-        let Some((repair, waits)) = &mut self.repairs.state(partition).running else { return };
-        let Waits::Entries(fetch) = waits else { return };
+        let Some((repair, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else {
+            return;
+        };
         let from = ReplicaId(message.from);
         // Release 0.6.0 sends no details, so nothing that it lacks may count towards a loss: it counts as silent.
         let Some(mut response) = message.repair.map(|response| *response) else { return };
@@ -162,35 +146,30 @@ impl Shard {
             // The batch was corrupted on its way.
             return;
         }
-        // Only the chain value proves that an entry is the right one, but most entries of another history fail this check.
-        let is_older = |entry: &Entry| entry.term < open.log.term_of(entry.index);
-        let older_losses = entries.iter().take_while(|entry| entry.kind == Kind::Loss && is_older(entry));
-        if let Some(last) = older_losses.last() {
-            // The terms of loss entries are assumed, so the sender may well have the entries after them.
-            response.set_lack(Lack::Damaged);
-            response.damaged_to = last.index.0;
-        } else if entries.first().is_some_and(is_older) {
+
+        let has_other_history = entries
+            .first()
+            .is_some_and(|entry| !entry.replaces_damage() && entry.term < open.log.term_of(entry.index));
+        let sender = (from, response.discarded);
+        let unusable_to = repair.history.filter(&open.log, sender, &mut entries, Index(response.shared_to));
+        if has_other_history && !response.discarded {
             mark!("repair: a replica has an older history");
             response.set_lack(Lack::NotReached);
-        }
-        let is_possible =
-            |entry: &&Entry| (open.log.term_of(entry.index)..=open.log.last().1).contains(&entry.term);
-        entries.truncate(entries.iter().take_while(is_possible).count());
-        if let Some(last) = repair.history.filter(&open.log, &mut entries, Index(response.shared_to)) {
+        } else if let Some(last) = unusable_to {
             response.set_lack(Lack::Damaged);
             response.damaged_to = last.0;
         }
-        if let Some(rebuild) = fetch.rebuild.take_if(|_| !entries.is_empty()) {
+
+        if !entries.is_empty() {
+            let Some((mut repair, fetch)) = self.take_fetch(partition) else { return };
             let until = match repair.source {
                 Some((replica, until)) if replica == from && fetch.run.0 <= until => until,
                 _ => fetch.lacked_to(),
             };
             repair.source = Some((from, until));
-            if response.discarded {
-                repair.history.note_discarded();
-            }
-            *waits = Waits::Work;
-            let work = Work::GoOn { number: repair.number, rebuild, prev: message.prev, entries };
+            let work =
+                Work::GoOn { number: repair.number, rebuild: fetch.rebuild, prev: message.prev, entries };
+            self.repairs.run(partition, repair, Waits::Work);
             return self.work_on(partition, work);
         }
         if response.discarded {
@@ -206,152 +185,106 @@ impl Shard {
 
     /// Every replica that is up has responded without the first entry, or has not responded in time.
     fn end_pass(&mut self, now: Now, partition: PartitionId, peers: &RepairPeers) {
-        let Some((repair, mut fetch)) = self.take_fetch(partition) else { return };
+        let Some((repair, fetch)) = self.take_fetch(partition) else { return };
         let Some(open) = self.logs.get(&partition) else { return };
+        let is_quarantined = open.log.is_quarantined();
         if repair.stretch.last_index() < open.log.start().first_index {
             // This replica has deleted the segment too.
-            return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.remove_unfinished(partition, &fetch.rebuild);
         }
-        if partition.topic.holds_state() && !open.meta.is_alone() {
-            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+        if open.meta.is_alone() && !is_quarantined {
+            self.remove_unfinished(partition, &fetch.rebuild);
+            return self.give_up(now, partition, &repair.stretch);
+        }
+        if partition.topic.holds_state() {
+            self.remove_unfinished(partition, &fetch.rebuild);
             return self.replace_with_snapshot(now, partition, &repair.stretch);
         }
-        let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run);
-        self.repairs.state(partition).note_verdict(verdict, self.ticks);
+
+        let verdict = verdict(&open.meta, peers, &fetch.responses, fetch.run.0);
+        if verdict == Verdict::Wait(Wait::Missing) && self.may_give_up(partition, &open.meta, &open.log) {
+            return self.lose_entries(partition, repair, fetch);
+        }
+
         // The earliest start keeps the most entries here.
         let starts = fetch.responses.values().filter_map(|response| response.start.as_ref());
         let usable = starts.filter(|start| start.index >= fetch.run.0.0 && open.can_adopt(start));
         let start = usable.min_by_key(|start| start.index).cloned();
-
-        let is_quarantined = open.log.is_quarantined();
         let leaves_raft = start.is_some() || verdict == Verdict::Replace;
         if leaves_raft && !is_quarantined && open.meta.can_be_quarantined(partition) {
-            self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            self.remove_unfinished(partition, &fetch.rebuild);
             return self.begin_quarantine(now, partition);
         }
         if let Some(start) = start.filter(|_| is_quarantined) {
-            return self.adopt_start(now, partition, repair, fetch.rebuild.as_deref(), start);
-        }
-        if is_quarantined && verdict != Verdict::Replace && self.repairs.final_sources(partition).is_some() {
-            return self.end_final_pass(partition, repair, fetch);
-        }
-        if let Verdict::LostTo(last) = verdict
-            && let Some(rebuild) = fetch.rebuild.take()
-        {
-            return self.lose_entries(partition, repair, rebuild, (fetch.run.0, last));
-        }
-        if open.meta.is_alone() {
-            self.remove_unfinished(partition, fetch.rebuild.as_deref());
-            return self.give_up(now, partition, &repair.stretch);
+            return self.adopt_start(now, partition, repair, Some(&fetch.rebuild), start);
         }
         if is_quarantined {
             self.request_replacement(now, partition, verdict == Verdict::Replace);
         }
-        // A replica that is being opened again responds in a moment.
-        let is_any_silent = peers.up.iter().any(|replica| !fetch.responses.contains_key(replica));
-        if is_any_silent && self.ticks < fetch.began + REPAIR_ANSWER_TICKS {
-            return self.repeat_pass(partition, repair, fetch);
-        }
-        // Such a leader serves nothing, and prevents a recovery. A peer that keeps reconnecting ends every pause of its repair.
-        if self.is_blocked_leader(partition) {
-            mark!("quarantine: a new leader waits for a repair");
-            self.remove_unfinished(partition, fetch.rebuild.as_deref());
-            return self.begin_quarantine(now, partition);
-        }
-        if verdict != Verdict::Replace && (fetch.misses_a_peer(peers) || !is_quarantined) {
-            self.tell_unavailable(partition, &repair.stretch);
-        }
-        self.wait_for_peers(now, partition, (repair, fetch), peers);
+        self.wait_for_peers(now, partition, (repair, fetch), verdict, peers);
     }
 
-    /// Gives up the entries that every source of a final repair lacks.
-    fn end_final_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
-        let sources = self.repairs.final_sources(partition).unwrap_or_default();
-        if let Some(silent) = sources.iter().copied().find(|source| !fetch.responses.contains_key(source)) {
-            if self.ticks > fetch.began + FINAL_REPAIR_SILENCE_TICKS {
-                self.fail_final_repair(
-                    partition,
-                    &format!("replica {silent} does not respond, or cannot read its log"),
-                );
-            }
-            return self.repeat_pass(partition, repair, fetch);
-        }
-
-        let Some(rebuild) = fetch.rebuild.take() else { return };
-        mark!("recovery: a final repair gives up entries that a stopped broker may have");
-        let (first, last) = fetch.run;
-        self.lose_entries(partition, repair, rebuild, (first, fetch.lacked_to().clamp(first, last)));
-    }
-
-    /// Continues with loss entries in place of the entries in this range, which includes both ends.
-    fn lose_entries(
-        &mut self,
-        partition: PartitionId,
-        mut repair: Repair,
-        rebuild: Box<Rebuild>,
-        range: (Index, Index),
-    ) {
+    /// Continues with loss entries in place of those that every replica lacks.
+    fn lose_entries(&mut self, partition: PartitionId, mut repair: Repair, fetch: Fetch) {
         let Some(open) = self.logs.get(&partition) else { return };
-        if repair.history.reject_unproven(rebuild.first_unconfirmed()) {
+        self.repairs.state(partition).wait = None;
+        if repair.history.reject_unproven(fetch.rebuild.first_unconfirmed()) {
             return self.start_attempt(partition, Repair { source: None, ..repair });
         }
 
-        let number = repair.number;
-        let lost = repair.history.lost_entries(&open.log, range);
-        let work = if open.log.is_quarantined() && self.repairs.final_sources(partition).is_some() {
-            Work::GiveUp { number, rebuild, lost }
-        } else {
-            Work::GoOnWithout { number, rebuild, lost }
-        };
-        self.work_on(partition, work);
+        let (first, last) = fetch.run;
+        let lost = open.log.with_terms((first, fetch.lacked_to().clamp(first, last)));
+        self.work_on(partition, Work::GiveUp { number: repair.number, rebuild: fetch.rebuild, lost });
         self.repairs.run(partition, repair, Waits::Work);
     }
 
-    /// Asks the silent replicas again within a second.
-    fn repeat_pass(&mut self, partition: PartitionId, repair: Repair, mut fetch: Fetch) {
-        fetch.asked.clear();
-        fetch.due = self.ticks;
-        self.repairs.run(partition, repair, Waits::Entries(fetch));
-    }
-
-    /// Schedules the next pass. A new repair would first have to read the whole segment again.
+    /// Reports why the repair waits, and schedules the next pass.
     fn wait_for_peers(
         &mut self,
         now: Now,
         partition: PartitionId,
         (repair, mut fetch): (Repair, Fetch),
+        verdict: Verdict,
         peers: &RepairPeers,
     ) {
-        let Some(open) = self.logs.get(&partition) else { return };
+        // A replica that is being opened again responds in a moment.
         let is_any_silent = peers.up.iter().any(|replica| !fetch.responses.contains_key(replica));
-        let is_quarantined = open.log.is_quarantined();
-        // An operator may end the wait with a recovery, which deletes the other replicas. So take what they have first.
-        if is_quarantined && fetch.misses_a_peer(peers) && repair.start.is_none() {
-            if open.log.damaged_indexes().first().is_some_and(|first| !repair.stretch.contains(*first)) {
-                return self.remove_unfinished(partition, fetch.rebuild.as_deref());
-            }
-            if let Some(rebuild) = fetch.rebuild.take_if(|rebuild| rebuild.has_progress()) {
-                self.work_on(partition, Work::FinishPartly { number: repair.number, rebuild });
-                self.repairs.run(partition, repair, Waits::Work);
-                return;
-            }
+        if is_any_silent && self.ticks < fetch.began + REPAIR_ANSWER_TICKS {
+            fetch.asked.clear();
+            fetch.due = self.ticks;
+            return self.repairs.run(partition, repair, Waits::Entries(fetch));
         }
+        // Such a leader serves nothing, and prevents a recovery. A peer that keeps reconnecting ends every pause of its repair.
+        if self.is_blocked_leader(partition) {
+            mark!("quarantine: a new leader waits for a repair");
+            self.remove_unfinished(partition, &fetch.rebuild);
+            return self.begin_quarantine(now, partition);
+        }
+
+        let state = self.repairs.state(partition);
+        let since = state.wait.take().map_or(self.ticks, |wait| wait.since);
+        if let Verdict::Wait(reason) = verdict {
+            state.wait = Some(Waiting { reason, index: fetch.run.0, since });
+            self.tell_unavailable(partition, &repair.stretch);
+        }
+
+        let Some(open) = self.logs.get(&partition) else { return };
+        let is_lasting = peers.is_any_down || verdict == Verdict::Wait(Wait::Missing);
         if is_any_silent && self.ticks < fetch.began + REPAIR_SILENCE_TICKS {
             fetch.asked.clear();
-        } else if is_quarantined && fetch.rebuild.is_some() {
-            // A replica that has the same damage scans its segment for each request.
+        } else if open.log.is_quarantined() {
+            // A new repair would first read the whole segment again. A replica with the same damage scans it for each request.
             let is_costly = fetch.responses.values().any(|response| response.lack() == Lack::Damaged);
             let pause =
-                if is_costly && fetch.misses_a_peer(peers) { REPAIR_RETRY_TICKS } else { SECOND_TICKS };
-            fetch = self.new_fetch(now, fetch.rebuild, fetch.run);
+                if is_costly && (is_lasting || is_any_silent) { REPAIR_RETRY_TICKS } else { SECOND_TICKS };
+            fetch = Fetch::new(self.repairs.next_request(now), fetch.rebuild, fetch.run, self.ticks);
             fetch.due += pause;
             fetch.is_paused = pause > SECOND_TICKS;
         } else {
             // Other stretches get their turn. A broker that returns ends the longer pause.
-            let pause =
-                if peers.is_any_down && !is_quarantined { REPAIR_AGAIN_TICKS } else { REPAIR_RETRY_TICKS };
+            let pause = if is_lasting { REPAIR_AGAIN_TICKS } else { REPAIR_RETRY_TICKS };
             open.log.put_off(&repair.stretch, self.ticks + pause);
-            return self.remove_unfinished(partition, fetch.rebuild.as_deref());
+            return self.remove_unfinished(partition, &fetch.rebuild);
         }
         self.repairs.run(partition, repair, Waits::Entries(fetch));
     }

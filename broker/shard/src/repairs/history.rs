@@ -1,108 +1,96 @@
-//! Keeps entries of another history out of a segment that also gets loss entries.
+//! Keeps entries of another history out of a rebuilt segment.
 //!
-//! The chain value at the end of a segment verifies the entries that other replicas have sent. Loss entries interrupt that chain,
-//! so the entries just before them need another proof. Without one, they may be the uncommitted tail of an earlier leader, whose
-//! offsets belong to other records. The same holds if the chain value rejects a range, because it does not say where the histories part.
+//! The chain value after a hole verifies what other replicas have sent, but it does not say whose entries are wrong, and loss
+//! entries interrupt it. An entry needs no chain value if it is *proven*: it has the term that the meta log has stored for its
+//! index, or its sender has committed it.
 
-use caudal_broker_base::ids::{Index, Term};
+use caudal_broker_base::ids::{Index, ReplicaId};
 use caudal_broker_base::mark;
 use caudal_broker_log::{Entry, Log};
+
+/// A replica, and whether it has read its discarded logs.
+pub(super) type Sender = (ReplicaId, bool);
+
+/// Consecutive entries of one sender, including both ends.
+#[derive(Clone, Copy)]
+struct Run {
+    sender: Sender,
+    first: Index,
+    last: Index,
+    is_proven: bool,
+}
 
 /// What a repair knows about the entries that it receives.
 #[derive(Default)]
 pub(super) struct History {
-    /// The last entry that this attempt has received.
-    received_to: Index,
-    /// The last entry of this attempt that is known to belong to the log. It also proves the entries that are chained before it.
-    proven_to: Index,
-    /// The ranges, including both ends, in which an earlier attempt received entries that nothing proved.
-    unproven: Vec<(Index, Index)>,
-    discarded: DiscardedEntries,
-}
-
-/// Whether a repair has used entries from discarded logs.
-#[derive(Default, PartialEq, Eq)]
-enum DiscardedEntries {
-    #[default]
-    Unused,
-    Used,
-    Rejected,
+    /// What this attempt has received, in order.
+    received: Vec<Run>,
+    /// What earlier attempts have found unusable.
+    rejected: Vec<Run>,
 }
 
 impl History {
-    pub(super) fn note_discarded(&mut self) {
-        self.discarded = DiscardedEntries::Used;
-    }
-
-    pub(super) fn accepts_discarded(&self) -> bool {
-        self.discarded != DiscardedEntries::Rejected
-    }
-
-    /// Called if the chain value rejects entries in spite of their proofs, as it does the originals of loss entries. Returns whether
-    /// discarded logs may be the cause. The repair must then start again, and will not use them.
-    pub(super) fn reject_discarded(&mut self) -> bool {
-        let were_used = self.discarded == DiscardedEntries::Used;
-        if were_used {
-            self.discarded = DiscardedEntries::Rejected;
-        }
-        were_used
-    }
-
     /// Removes the entries that must not be used. If none is left, returns the end of the range that this sender cannot fill.
     /// `shared_to` is the sender's claim in its response.
-    pub(super) fn filter(&mut self, log: &Log, entries: &mut Vec<Entry>, shared_to: Index) -> Option<Index> {
+    pub(super) fn filter(
+        &mut self,
+        log: &Log,
+        sender: Sender,
+        entries: &mut Vec<Entry>,
+        shared_to: Index,
+    ) -> Option<Index> {
+        let rejected_to = |entry: &Entry| {
+            let mut runs = self.rejected.iter().filter(|run| run.sender == sender);
+            runs.find(|run| (run.first..=run.last).contains(&entry.index)).map(|run| run.last)
+        };
+        let fits = |entry: &Entry| {
+            let term_max = log.known_term_from(entry.index).unwrap_or(log.last().1);
+            (log.term_of(entry.index)..=term_max).contains(&entry.term)
+        };
+
+        // A loss entry may have another term than the entry that it replaces, so the sender may well have the later ones.
+        let misfits = entries.iter().take_while(|entry| !fits(entry)).last().map(|entry| entry.index);
+        let unusable_to = misfits.or(entries.first().and_then(rejected_to));
+        entries
+            .truncate(entries.iter().take_while(|entry| fits(entry) && rejected_to(entry).is_none()).count());
+
         // Two logs that have entries of the same term are equal up to the earlier of those entries.
-        let is_proven =
-            |entry: &Entry| entry.index <= shared_to || log.known_term_from(entry.index) == Some(entry.term);
-        let proven = entries.iter().rposition(is_proven).map_or(0, |at| at + 1);
-        if proven > 0 {
-            self.proven_to = self.proven_to.max(entries[proven - 1].index);
-        }
-
-        let mut unusable_to = None;
-        for at in proven..entries.len() {
-            unusable_to = self.unproven_to(entries[at].index);
-            if unusable_to.is_some() {
-                entries.truncate(at);
-                break;
+        for entry in entries.iter() {
+            let is_proven = entry.index <= shared_to || log.known_term_from(entry.index) == Some(entry.term);
+            match self.received.last_mut() {
+                Some(run)
+                    if (run.sender, run.is_proven, run.last.next()) == (sender, is_proven, entry.index) =>
+                {
+                    run.last = entry.index;
+                }
+                _ => self.received.push(Run { sender, first: entry.index, last: entry.index, is_proven }),
             }
         }
-        let Some(last) = entries.last() else { return unusable_to };
-        self.received_to = last.index;
-        None
+        unusable_to
     }
 
-    /// Called if no chain value can confirm the entries from `first` on. Returns whether any of them has no other proof. The repair
-    /// must then start again, and will not use those.
+    /// Called before loss entries follow the entries from `first` on, which no chain value has confirmed. Returns whether the last
+    /// of them is not proven. The repair must then start again, and will not use those entries of that sender.
     pub(super) fn reject_unproven(&mut self, first: Index) -> bool {
-        let first = first.max(self.proven_to.next());
-        if first > self.received_to {
-            return false;
+        let suspect = self.received.last().filter(|run| run.last >= first && !run.is_proven);
+        if suspect.is_some() {
+            mark!("repair: entries before a loss have no proof");
         }
-        mark!("repair: entries that may belong to another history are rejected");
-        self.unproven.push((first, self.received_to));
+        self.reject(suspect.copied(), first)
+    }
+
+    /// The same if a chain value contradicts the entries from `first` on. Even proven ones can be the cause: loss entries may have
+    /// replaced them in one of the logs.
+    pub(super) fn reject_contradicted(&mut self, first: Index) -> bool {
+        let unconfirmed = || self.received.iter().filter(|run| run.last >= first);
+        let suspect = unconfirmed().find(|run| !run.is_proven).or(unconfirmed().next_back());
+        self.reject(suspect.copied(), first)
+    }
+
+    fn reject(&mut self, suspect: Option<Run>, first: Index) -> bool {
+        let Some(run) = suspect else { return false };
+        self.rejected.push(Run { first: run.first.max(first), ..run });
+        self.received.clear();
         true
-    }
-
-    /// Forgets the entries of the previous attempt.
-    pub(super) fn begin_attempt(&mut self) {
-        self.received_to = Index(0);
-        self.proven_to = Index(0);
-    }
-
-    /// The entries in this range, which includes both ends, each with the term for its loss entry.
-    pub(super) fn lost_entries(&self, log: &Log, range: (Index, Index)) -> Vec<(Index, Term)> {
-        let mut lost = log.with_terms(range);
-        for (index, term) in &mut lost {
-            // With the lowest possible term, Raft could take the sender's entry for the same one, and leave it in that log.
-            if self.unproven_to(*index).is_some() {
-                *term = log.known_term_from(*index).unwrap_or(*term);
-            }
-        }
-        lost
-    }
-
-    fn unproven_to(&self, index: Index) -> Option<Index> {
-        self.unproven.iter().find(|(first, last)| (*first..=*last).contains(&index)).map(|(_, last)| *last)
     }
 }

@@ -54,12 +54,9 @@ impl Shard {
     /// Called when every replica has been asked about its current log. Returns whether the fetch waits for discarded logs.
     pub(super) fn search_discarded(&mut self, now: Now, partition: PartitionId) -> bool {
         let Some(open) = self.logs.get(&partition) else { return false };
-        let Some((repair, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else {
+        let Some((_, Waits::Entries(fetch))) = &mut self.repairs.state(partition).running else {
             return false;
         };
-        if !fetch.can_use_entries() || !repair.history.accepts_discarded() {
-            return false;
-        }
         let wanted = peer::Entries { discarded: true, ..fetch.wanted(&open.log, fetch.run.1) };
 
         match (&fetch.last_resort.own, self.discards.available(partition)) {

@@ -89,7 +89,7 @@ impl Shard {
         mut start: Snapshot,
     ) {
         if self.delete_trimmed_segments(now, partition, &start) {
-            return self.remove_unfinished(partition, abandoned);
+            return abandoned.into_iter().for_each(|rebuild| self.remove_unfinished(partition, rebuild));
         }
         let Some(open) = self.logs.get(&partition) else { return };
         assert!(
@@ -98,10 +98,11 @@ impl Shard {
         );
         let merged = open.merged_start(&start);
         if let Some(stretch) = open.log.stretch_from(&merged).filter(|_| !open.ends_before(&start)) {
-            if stretch.sequence() != repair.stretch.sequence() {
-                self.remove_unfinished(partition, abandoned);
+            if let Some(rebuild) = abandoned.filter(|_| stretch.sequence() != repair.stretch.sequence()) {
+                self.remove_unfinished(partition, rebuild);
             }
-            return self.start_attempt(partition, Repair { stretch, start: Some(Box::new(start)), ..repair });
+            let repair = Repair { start: Some(Box::new(start)), ..Repair::new(repair.number, stretch) };
+            return self.start_attempt(partition, repair);
         }
         mark!("repair: the whole log is before another replica's start");
         // No leader from before the change of the voters may fill the new log.

@@ -127,17 +127,10 @@ impl Shard {
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });
     }
 
-    /// Responds without saying that this replica is intact, or that it lacks the entry, unless it will never have a log again.
+    /// Responds without saying that this replica is intact, or that it lacks the entry.
     fn respond_unknown(&mut self, now: Now, partition: PartitionId, to: ReplicaId, wanted: peer::Entries) {
-        let mut response =
-            peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
-        if self.node.is_lost_and_leaving(partition) {
-            // The move waits for the repair, and no replacement will ever respond instead.
-            mark!("repair: a lost replica that is being moved away lacks every entry");
-            response.set_lack(Lack::NotReached);
-        } else {
-            mark!("repair: a replica cannot tell whether it has an entry");
-        }
+        mark!("repair: a replica cannot tell whether it has an entry");
+        let response = peer::RepairResponse { request: wanted.request, ..peer::RepairResponse::default() };
         let repair = Some(Box::new(response));
         let message = Box::new(peer::Message { lacks: wanted.first, repair, ..peer::Message::default() });
         self.log_event(now, partition, LogEvent::RepairMessage { to, message });

@@ -30,10 +30,13 @@ impl Shard {
         if let Some(Reopening { previous: Some(previous), repaired, .. }) = &known {
             recovered.log.inherit_damage(previous, repaired.as_ref());
         }
-        if self.repairs.final_sources(partition).is_some() {
-            // It stays out of Raft after its repair too. Otherwise the others might elect a leader just before the recovery.
+        let is_successor = self.may_give_up(partition, meta, &recovered.log);
+        if self.repairs.state(partition).held.is_some() {
             recovered.log.quarantine_for_recovery();
-        } else if known.is_some_and(|known| known.leaves_raft) || recovered.needs_quarantine(meta) {
+        } else if is_successor
+            || known.is_some_and(|known| known.leaves_raft)
+            || recovered.needs_quarantine(meta)
+        {
             recovered.log.quarantine();
         }
         if !recovered.log.is_quarantined() || !recovered.log.is_damaged() {
@@ -44,7 +47,7 @@ impl Shard {
         tracing::warn!(%partition, %topic, "the replica is damaged, and cannot vote or lead until it has been repaired");
         // A round raises the durable mark to the end of the log, so that the next opening can trust an index file.
         self.touched.insert(partition);
-        if recovered.log.may_be_cut_short() && !is_mark_exact && !meta.doubtful_tail {
+        if recovered.log.may_be_cut_short() && !is_mark_exact && !is_successor && !meta.doubtful_tail {
             mark!("quarantine: the tail is doubtful");
             tracing::warn!(%partition, %topic, "the damage may include the end of the log: the replica will not vote until it has heard from a leader, or from all other replicas");
             // The jobs that change its files run after this change is durable.
@@ -61,9 +64,19 @@ impl Shard {
         }
     }
 
-    /// Lets a replica return that was quarantined although it has no damage.
+    /// Lets a held replica return, unless its log opens with a hole.
     pub(super) fn end_quarantine(&mut self, now: Now, partition: PartitionId) {
         self.reopen_after_round(now, partition, None, false);
+    }
+
+    /// Called before a successor takes over a log. It must know the damage that an opening does not find.
+    pub(crate) fn hand_over_damage(&mut self, partition: PartitionId) {
+        let previous = self.logs.get(&partition).map(|open| open.log.reader());
+        let earlier = self.repairs.state(partition).reopening.take();
+        self.repairs.remove(partition);
+
+        let reopening = earlier.unwrap_or(Reopening { previous, repaired: None, leaves_raft: false });
+        self.repairs.state(partition).reopening = Some(Reopening { leaves_raft: false, ..reopening });
     }
 
     pub(super) fn reopen_after_repair(&mut self, now: Now, partition: PartitionId, repaired: &Stretch) {

@@ -1,18 +1,16 @@
 //! Tells operators about damage: in the health report, and in the broker's log.
 
-use caudal_broker_base::ids::{NodeId, PartitionId};
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_log::{Built, OffsetRange, Stretch};
 
 use super::Repairs;
+use super::state::Waiting;
 use super::verdict::Wait;
 use crate::limits::REPAIR_RETRY_TICKS;
 use crate::{OpenLog, Shard, ShardEffect};
 
 /// How many ranges of offsets a message lists.
 const RANGES_TOLD: usize = 3;
-
-const UNREAD_SEGMENT: &str = "part of a segment is unreadable, or another file has its header; stop this broker, and fix the disk, \
-     replace the segment with a copy of its readable blocks, or move the other file away";
 
 impl Repairs {
     /// Makes the next report of a log count as a change.
@@ -29,17 +27,20 @@ impl Shard {
         if self.repairs.is_reopening(partition) {
             return;
         }
-        let text = self.logs.get(&partition).and_then(|open| self.describe_damage(partition, open));
+        let open = self.logs.get(&partition);
+        let state = self.repairs.state(partition);
+        state.wait.take_if(|wait| open.is_none_or(|open| !open.log.has_damage_near(wait.index)));
+        if let Some(open) = open {
+            open.log.set_awaits_recovery(state.wait.is_some_and(|wait| wait.reason == Wait::Missing));
+        }
+
+        let text = open.and_then(|open| self.describe_damage(partition, open));
         let state = self.repairs.state(partition);
         if state.reported == text {
             return;
         }
 
         state.reported.clone_from(&text);
-        if text.is_none() {
-            state.is_unread = false;
-            state.wait = None;
-        }
         self.effects.push_back(ShardEffect::Damage { partition, text });
     }
 
@@ -48,53 +49,50 @@ impl Shard {
         if !log.is_damaged() && !log.has_damaged_clean_files() {
             return self.describe_past_damage(partition, open);
         }
-        if is_settled_alone(partition, open) {
+        if !log.is_quarantined() && is_settled_alone(partition, open) {
             return describe_loss(partition, open, &self.discarded_advice(partition));
         }
         let reader = log.reader();
-        let (damaged, mut unavailable) = reader.damaged_and_lost();
-        if !open.is_compacted() {
-            // Reads also mark what loss entries replace, which has nothing to do with this damage.
-            unavailable
-                .retain(|lost| damaged.iter().any(|it| it.first <= lost.last && lost.first <= it.last));
+        let (damaged, lost) = reader.damaged_and_lost();
+        if (open.meta.is_alone() || open.is_compacted()) && !log.is_quarantined() && !reader.awaits_recovery()
+        {
+            // Only its own files could repair a sole voter. The cleaner reports what clean files lack.
+            if let Some(range) = lost.first().filter(|_| open.meta.is_alone() || !log.is_damaged()) {
+                let effect = if reader.lost_at(range.first).is_some() {
+                    "reads of them are rejected"
+                } else {
+                    "consumers wait for them"
+                };
+                return Some(format!(
+                    "{} are damaged, and no reachable replica has a copy: {effect}; the repair is retried when another broker \
+                     returns, and every ten minutes",
+                    offsets(&lost)
+                ));
+            }
         }
+
         let damaged = offsets(&damaged);
-        if unavailable.is_empty() {
-            unavailable = log.unavailable();
-        }
         let state = self.repairs.get(partition);
+        // A short wait is normal while the other replicas are being opened or repaired.
+        let is_lasting = |wait: &Waiting| {
+            matches!(wait.reason, Wait::Missing | Wait::BrokerDown)
+                || self.ticks >= wait.since + REPAIR_RETRY_TICKS
+        };
+        let effect =
+            if log.is_quarantined() { "the replica cannot vote or lead" } else { "consumers wait for them" };
+
         Some(if state.is_some_and(|state| state.is_irreparable) {
             format!(
                 "{damaged} on this disk are damaged: the replica is being replaced with a copy of the intact ones"
             )
         } else if let Some(failure) = self.repairs.failure(partition) {
             format!("{damaged} on this disk are damaged, and {}", failure.describe())
-        } else if state.is_some_and(|state| state.is_unread) {
-            format!("{damaged} on this disk are damaged, and no other replica has a copy: {UNREAD_SEGMENT}")
-        } else if let Some(node) = self.lagging_node(partition) {
-            format!(
-                "{damaged} are damaged, and no replica has a copy; they may include a change of the voters that the replica on \
-                 node {node} has not applied: if that persists, see the runbook \"Records are corrupt\""
-            )
-        } else if log.is_quarantined() && log.unavailable().is_empty() && !self.is_repair_stalled(partition) {
-            format!(
-                "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
-            )
+        } else if let Some(wait) = state.and_then(|state| state.wait).filter(is_lasting) {
+            let (cause, remedy) = self.describe_wait(partition, open, wait.reason);
+            format!("{damaged} on this disk are damaged, and {cause}: {effect}; {remedy}")
         } else if log.is_quarantined() {
             format!(
-                "{damaged} on this disk are damaged, and no reachable replica has a copy of the first of them: the replica cannot vote or lead without them; {}",
-                self.advice(partition)
-            )
-        } else if let Some(range) = unavailable.first() {
-            let effect = if reader.lost_at(range.first).is_some() {
-                "reads of them are rejected"
-            } else {
-                "consumers wait for them"
-            };
-            format!(
-                "{} are damaged, and no reachable replica has a copy: {effect}; the repair is retried when another broker \
-                 returns, and every ten minutes",
-                offsets(&unavailable)
+                "{damaged} on this disk are damaged: the replica cannot vote or lead until it has fetched them from other replicas"
             )
         } else {
             format!(
@@ -103,24 +101,39 @@ impl Shard {
         })
     }
 
-    /// Whether a repair has waited for a while. Two damaged replicas with diverged logs can wait for each other.
-    fn is_repair_stalled(&self, partition: PartitionId) -> bool {
-        let wait = self.repairs.get(partition).and_then(|state| state.wait);
-        wait.is_some_and(|(_, since)| self.ticks >= since + REPAIR_RETRY_TICKS)
-    }
-
-    /// The broker whose replica keeps loss entries from being written.
-    fn lagging_node(&self, partition: PartitionId) -> Option<NodeId> {
-        let (Wait::NeededBy(replica), _) = self.repairs.get(partition)?.wait? else { return None };
-        self.node.home_of(partition, replica)
+    /// Why a repair waits, and what ends the wait.
+    fn describe_wait(&self, partition: PartitionId, open: &OpenLog, reason: Wait) -> (String, String) {
+        let unreachable = "no reachable replica has a copy of all of them".to_owned();
+        match reason {
+            Wait::Missing => {
+                let command = open.accept_loss_command(partition);
+                let remedy = format!(
+                    "check the disks, and give them up with {command}{}",
+                    self.discarded_advice(partition)
+                );
+                ("some or all of them are missing on every replica".to_owned(), remedy)
+            }
+            Wait::Silent(replica) | Wait::Deleted(replica) => {
+                let node = self.node.home_of(partition, replica).unwrap_or_default();
+                // A successor asks every running broker, because a second recovery would delete what they have set aside.
+                let remedy = if self.may_give_up(partition, &open.meta, &open.log) {
+                    format!("fix that broker, or stop it and run {}", open.recover_command(partition))
+                } else {
+                    self.advice(partition, open)
+                };
+                (format!("{unreachable}, unless node {node} has one that it cannot send"), remedy)
+            }
+            Wait::BrokerDown | Wait::Uncommitted => (unreachable, self.advice(partition, open)),
+        }
     }
 
     /// What an operator can do for a replica that waits for the others.
-    fn advice(&self, partition: PartitionId) -> &'static str {
+    fn advice(&self, partition: PartitionId, open: &OpenLog) -> String {
+        let command = open.recover_command(partition);
         if self.node.repair_peers(partition).is_any_down {
-            "start the brokers that are down; if they are lost, see the runbook \"Records are corrupt\""
+            format!("start the brokers that are down; if they are lost, run {command}")
         } else {
-            "if that persists, see the runbook \"Records are corrupt\""
+            format!("if that persists, run {command}")
         }
     }
 
@@ -130,7 +143,7 @@ impl Shard {
             return Some(format!(
                 "the replica was damaged, and may have lost the end of its log: it cannot vote until it has heard from a leader, \
                  or from all other replicas; {}",
-                self.advice(partition)
+                self.advice(partition, open)
             ));
         }
         describe_loss(partition, open, &self.discarded_advice(partition))
@@ -162,9 +175,6 @@ impl Shard {
         let place = format!("{}:{}", open.topic, partition.partition);
         let (first, next) = stretch.offsets();
         let segment = stretch.sequence();
-        if built.is_partial {
-            return tracing::info!(partition = %place, segment, "repaired the part of a damaged segment that the running replicas have");
-        }
         let mut lost = built.lost.clone();
         lost.retain(|range| range.last >= open.log.start().log_start);
         if lost.is_empty() {

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_node::Now;
 
 use super::failures::Failure;
-use super::final_repair::Order;
 use super::quarantine::Reopening;
-use super::verdict::{Verdict, Wait};
+use super::verdict::Wait;
 use super::{Repair, Waits};
 
 /// The repairs of a shard.
@@ -30,35 +29,32 @@ pub(super) struct RepairState {
     pub(super) is_irreparable: bool,
     /// Set if the last repair has failed on this disk.
     pub(super) failure: Option<Failure>,
-    /// Whether no loss entries may be written, because a later start might still find the damaged entries.
-    pub(super) is_unread: bool,
-    /// Why the repair waits, and the tick since which it has done so.
-    pub(super) wait: Option<(Wait, u64)>,
-    /// Set if a recovery will keep the log.
-    pub(super) order: Option<Order>,
-    /// Whether the replica reports that a recovery must wait for it, or that it need not because it has failed.
-    pub(super) is_reported_pending: bool,
+    pub(super) wait: Option<Waiting>,
+    /// The tick at which the controller last ordered the replica to stay out of Raft.
+    pub(super) held: Option<u64>,
+    /// Whether the state machine has last been told of damage or a hold.
+    pub(super) has_status: bool,
     /// The replicas for which a response is being read.
     pub(super) borrowers: BTreeSet<ReplicaId>,
     /// The last reported description of the damage.
     pub(super) reported: Option<String>,
 }
 
-impl RepairState {
-    pub(super) fn note_verdict(&mut self, verdict: Verdict, tick: u64) {
-        let since = self.wait.map_or(tick, |(_, since)| since);
-        self.wait = match verdict {
-            Verdict::Wait(reason) => Some((reason, since)),
-            _ => None,
-        };
-    }
+/// No responding replica can send an entry.
+#[derive(Clone, Copy)]
+pub(super) struct Waiting {
+    pub(super) reason: Wait,
+    pub(super) index: Index,
+    /// The tick since which the repairs of this log have waited.
+    pub(super) since: u64,
+}
 
+impl RepairState {
     fn is_idle(&self) -> bool {
         let has_work = self.running.is_some() || self.is_cancelled || !self.borrowers.is_empty();
-        let has_result =
-            self.failure.is_some() || self.wait.is_some() || self.is_irreparable || self.is_unread;
-        let is_reported = self.reported.is_some() || self.is_reported_pending;
-        !(has_work || has_result || is_reported || self.reopening.is_some() || self.order.is_some())
+        let has_result = self.failure.is_some() || self.wait.is_some() || self.is_irreparable;
+        let is_reported = self.reported.is_some() || self.has_status;
+        !(has_work || has_result || is_reported || self.reopening.is_some() || self.held.is_some())
     }
 }
 
@@ -93,7 +89,6 @@ impl Repairs {
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         state.is_cancelled |= matches!(state.running.take(), Some((_, Waits::Work)));
         state.is_irreparable = false;
-        state.is_unread = false;
         state.wait = None;
     }
 
@@ -104,7 +99,7 @@ impl Repairs {
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         state.reopening = None;
         state.failure = None;
-        state.order = None;
+        state.held = None;
     }
 
     /// Whether the log's replica has stopped, so that its remaining entries must not be written.

@@ -14,68 +14,41 @@ pub(super) type Responses = BTreeMap<ReplicaId, RepairResponse>;
 pub(super) enum Verdict {
     /// The others are an intact majority, so they have everything that is committed.
     Replace,
-    /// Every replica lacks the entries up to this one.
-    LostTo(Index),
     Wait(Wait),
 }
 
 /// Why a repair waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wait {
-    /// There is no other replica.
-    Alone,
-    /// A majority never had the entries, so they are not committed. This replica is replaced once those replicas are intact.
+    /// A majority never had the entry, so it is not committed. This replica is replaced once those replicas are intact.
     Uncommitted,
     /// A broker is down, or the catalog has not caught up.
     BrokerDown,
-    /// This replica has not said whether it has the entries.
+    /// This replica has not said whether it has the entry.
     Silent(ReplicaId),
-    /// This replica has deleted the entries, but its log start cannot be adopted.
+    /// This replica has deleted the entry, but its log start cannot be adopted.
     Deleted(ReplicaId),
-    /// Every replica lacks the entries, but they may include a change of the voters that this replica has not applied.
-    NeededBy(ReplicaId),
+    /// Every replica lacks the entry. Only a recovery can give it up.
+    Missing,
 }
 
-/// The requested range includes both ends.
+/// The first row of the table that applies to the entry at `index`.
 pub(super) fn verdict(
     meta: &PartitionMeta,
     peers: &RepairPeers,
     responses: &Responses,
-    (first, mut last): (Index, Index),
+    index: Index,
 ) -> Verdict {
     let voters = newest_voters(meta, responses);
     let never_had =
         |_, response: &RepairResponse| response.lack() == Lack::NotReached && response.certain_end;
     let table = [
         is_intact_majority(meta, responses, |_| true).then_some(Verdict::Replace),
-        meta.is_alone().then_some(Verdict::Wait(Wait::Alone)),
         is_majority(&voters, responses, never_had).then_some(Verdict::Wait(Wait::Uncommitted)),
         (!peers.is_complete()).then_some(Verdict::Wait(Wait::BrokerDown)),
-        peers.up.iter().find_map(|replica| doubt(*replica, responses, first)).map(Verdict::Wait),
+        peers.up.iter().find_map(|replica| doubt(*replica, responses, index)).map(Verdict::Wait),
     ];
-    if let Some(verdict) = table.into_iter().flatten().next() {
-        return verdict;
-    }
-
-    let mut oldest_voters = (meta.applied, ReplicaId(meta.replica_id));
-    for replica in &peers.up {
-        let response = &responses[replica];
-        if response.lack() == Lack::Damaged {
-            last = last.min(Index(response.damaged_to));
-        }
-        // A replica without a log applies no change: it leaves, or begins with a snapshot.
-        let knows_voters = response.voters.as_ref().is_some_and(|it| !it.voters.is_empty());
-        if knows_voters || response.voters_index > 0 {
-            oldest_voters = oldest_voters.min((response.voters_index, *replica));
-        }
-    }
-    // Loss entries must not hide a change of the voters from a replica that has yet to apply it.
-    let newest = with_newer_voters(meta, responses);
-    let newest_voters = newest.map_or(meta.applied, |response| response.voters_index);
-    if newest_voters >= first.0 && oldest_voters.0 < newest_voters.min(last.0) {
-        return Verdict::Wait(Wait::NeededBy(oldest_voters.1));
-    }
-    Verdict::LostTo(last)
+    table.into_iter().flatten().next().unwrap_or(Verdict::Wait(Wait::Missing))
 }
 
 /// `None` if a replica has confirmed that it lacks an entry.
@@ -100,14 +73,14 @@ pub(super) fn is_intact_majority(
     })
 }
 
-/// The response with the latest change of the voters, if this replica has not applied it.
-fn with_newer_voters<'a>(meta: &PartitionMeta, responses: &'a Responses) -> Option<&'a RepairResponse> {
-    responses.values().filter(|it| it.voters_index > meta.applied).max_by_key(|it| it.voters_index)
-}
-
 fn newest_voters(meta: &PartitionMeta, responses: &Responses) -> Voters {
-    let newer = with_newer_voters(meta, responses).and_then(|it| it.voters.clone());
-    newer.map(voters_from_peer).or_else(|| meta.voters.clone()).unwrap_or_default()
+    let newer =
+        responses.values().filter(|it| it.voters_index > meta.applied).max_by_key(|it| it.voters_index);
+    newer
+        .and_then(|it| it.voters.clone())
+        .map(voters_from_peer)
+        .or_else(|| meta.voters.clone())
+        .unwrap_or_default()
 }
 
 /// A joint configuration needs a majority of both halves.
@@ -135,7 +108,7 @@ mod tests {
         RepairResponse { lack: lack.into(), damaged_to: 35, ..known }
     }
 
-    /// The verdict of replica 1 on the entries 31 to 40, if replicas 2 and 3 respond like this.
+    /// The verdict of replica 1 on entry 31, if replicas 2 and 3 respond like this.
     fn judge(responses: &[RepairResponse], is_complete: bool) -> Verdict {
         let voters = Voters { voters: vec![1, 2, 3], ..Voters::default() };
         let meta = PartitionMeta { replica_id: 1, applied: 10, voters: Some(voters), ..Default::default() };
@@ -146,13 +119,13 @@ mod tests {
             ..RepairPeers::default()
         };
         let responses = peers.up.iter().copied().zip(responses.iter().cloned()).collect();
-        verdict(&meta, &peers, &responses, (Index(31), Index(40)))
+        verdict(&meta, &peers, &responses, Index(31))
     }
 
     #[test]
-    fn only_entries_that_every_replica_lacks_are_lost() {
+    fn only_entries_that_every_replica_lacks_are_missing() {
         let all = [response(Lack::Damaged), response(Lack::NotReached)];
-        assert_eq!(judge(&all, true), Verdict::LostTo(Index(35)));
+        assert_eq!(judge(&all, true), Verdict::Wait(Wait::Missing));
         assert_eq!(judge(&all, false), Verdict::Wait(Wait::BrokerDown), "there may be another replica");
         assert_eq!(judge(&all[..1], true), Verdict::Wait(Wait::Silent(ReplicaId(3))));
         for (lack, wait) in
@@ -168,14 +141,5 @@ mod tests {
         assert_eq!(judge(&[behind.clone(), response(Lack::Unspecified)], true), Verdict::Replace);
         let damaged_elsewhere = RepairResponse { intact: false, ..behind.clone() };
         assert_eq!(judge(&[behind, damaged_elsewhere], true), Verdict::Wait(Wait::Uncommitted));
-    }
-
-    #[test]
-    fn a_change_of_the_voters_that_a_replica_needs_is_not_given_up() {
-        let changed = RepairResponse { voters_index: 33, ..response(Lack::Damaged) };
-        assert_eq!(
-            judge(&[changed, response(Lack::NotReached)], true),
-            Verdict::Wait(Wait::NeededBy(ReplicaId(1)))
-        );
     }
 }

@@ -10,9 +10,10 @@ use caudal_broker_log::{Epoch, Voters};
 use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta, skip_terms};
 use crate::balancing::MoveReason;
+use crate::level::LENDERS_LEVEL;
 use crate::limits::{RECOVERY_OFFSETS_LEFT_OUT, TIERED_RECOVERY_GAP};
 use crate::recovery::{
-    Evidence, FinalRepair, Recovery, RecoverySpec, RemoteConflict, ReplicaReport, SuccessorReplica, Survivor,
+    Condition, Evidence, Recovery, RecoverySpec, RemoteConflict, ReplicaReport, SuccessorReplica, Survivor,
 };
 use crate::topic::{PartitionPlacement, Topic};
 
@@ -79,34 +80,45 @@ impl Catalog {
             return self.plan_adoption(found, (id, &placement), conflict, &evidence);
         }
 
+        // The leader's report stands in for those that the replicas send once they are held.
+        let before = replica_ids(&placement);
+        evidence.missing.take_if(|report| !before.contains(&report.replica));
+        evidence.reports.extend(evidence.missing.clone().filter(|_| evidence.leader.is_some()));
+
         // The report of a replica that a move has just deleted still shows which offsets and terms were used, but its log is gone.
         let ends = evidence.reports.iter().map(ReplicaReport::used_to);
         let known_end = ends.chain(evidence.told.map(|(_, end)| end)).fold(Offset(0), Offset::max);
         let terms = evidence.reports.iter().map(|report| report.term);
         let terms = terms.chain(evidence.told.map(|(term, _)| term));
         let term = skip_terms(terms.fold(placement.term_floor, Term::max));
-        let before = replica_ids(&placement);
         evidence.reports.retain(|report| before.contains(&report.replica));
 
         let replicas = self.survivors(&placement, &evidence, &named)?;
-        let best = evidence.best();
+        let needs_sources = evidence.needs_sources();
+        let best = evidence.best(needs_sources);
         refuse_intact(&placement, &evidence, best, &named)?;
+        if needs_sources && self.level_in_use() < LENDERS_LEVEL {
+            let down = self.members().map(|member| member.id).filter(|node| evidence.down.contains(node));
+            return Err(Refusal::RecoveryNeedsUpgrade { partition: named, without: down.collect() });
+        }
+
         let to = self.recovered_on(&placement, &evidence, best.map(|best| best.replica));
         let Some(first) = to.first().copied() else {
             let why = format!("no reachable broker can take the replicas of {named}");
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         };
+        let sources = best.filter(|_| needs_sources).map(|best| evidence.sources(best)).unwrap_or_default();
+        let lenders =
+            placement.all().filter(|(node, replica)| sources.contains(replica) && !to.contains(node));
+
         let lost_from = best.map_or(Offset(0), ReplicaReport::used_to);
-        // Groups have no offsets, and an importer writes the same records at the same offsets again.
-        let resume_at = match found.id == TopicId::GROUPS || found.config.importing {
-            true => Offset(0),
-            false if found.was_tiered() => Offset(known_end.0.saturating_add(TIERED_RECOVERY_GAP)),
-            false => Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT)),
-        };
+        let keeps_end = needs_sources && has_every_commit(&placement, &evidence);
+        let resume_at = if keeps_end { Offset(0) } else { resume_offset(found, known_end) };
         let spec = RecoverySpec {
             partition: id,
             before,
             to: to.clone(),
+            lenders: lenders.map(|(node, _)| node).collect(),
             of: best.map(|best| best.replica),
             term,
             term_floor: term,
@@ -117,11 +129,11 @@ impl Catalog {
             replica: spec.of,
             log_start: best.map_or(resume_at, |best| best.log_start),
             lost_from,
-            known_end,
+            known_end: if keeps_end { lost_from } else { known_end },
             resume_at: resume_at.max(lost_from),
             replicas,
-            sources: best.map(|best| evidence.sources(best)).unwrap_or_default(),
-            has_failed_to_fetch: best.is_some_and(|best| best.final_repair == FinalRepair::Failed),
+            sources,
+            waits_for: first_unheld(&placement, &evidence).filter(|_| needs_sources),
             to,
         };
         Ok((recovery, spec))
@@ -154,6 +166,7 @@ impl Catalog {
             partition: id,
             before,
             to: to.clone(),
+            lenders: Vec::new(),
             of: Some(replica),
             term,
             term_floor: term,
@@ -168,13 +181,13 @@ impl Catalog {
             resume_at,
             replicas: Vec::new(),
             sources: Vec::new(),
-            has_failed_to_fetch: false,
+            waits_for: None,
             to,
         };
         Ok((recovery, spec))
     }
 
-    /// The state of each replica. Every broker that is up must have reported its own.
+    /// The state of each replica. Every broker that is up must have reported its own, unless it follows a leader.
     fn survivors(
         &self,
         placement: &PartitionPlacement,
@@ -187,16 +200,16 @@ impl Catalog {
             if report.is_none() && answers && evidence.leader.is_none() {
                 return Err(Refusal::Unheard { partition: named.to_owned(), node });
             }
-            Ok(Survivor {
+            Ok((report.is_some() || !answers).then(|| Survivor {
                 node,
                 replica,
                 condition: report.map(|report| report.condition),
                 next_offset: report.map(|report| report.next_offset),
                 missing_entries: report.map_or(0, |report| report.missing_entries),
                 missing_offsets: report.map_or(0, |report| report.missing_offsets),
-            })
+            }))
         };
-        placement.all().map(survivor).collect()
+        placement.all().map(survivor).filter_map(Result::transpose).collect()
     }
 
     /// The brokers for the new replicas: first the one with the best log, then previous ones, then others. As many as before,
@@ -236,24 +249,27 @@ impl Catalog {
                 .to_owned();
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         }
-        spec.to.iter().try_for_each(|node| self.known_member(*node).map(drop))?;
+        spec.to.iter().chain(&spec.lenders).try_for_each(|node| self.known_member(*node).map(drop))?;
         let mut target = Vec::with_capacity(spec.to.len());
         for node in &spec.to {
             target.push((*node, self.new_replica()));
         }
         let Some(first) = target.first().copied() else { return Ok(()) };
+        let lenders: Vec<_> = spec.lenders.iter().map(|node| (*node, self.new_replica())).collect();
+        let is_moving = target.len() > 1 || !lenders.is_empty();
         let successor =
             SuccessorReplica { replica: first.1, of: spec.of, term: spec.term, resume_at: spec.resume_at };
         let is_tiered = self.topic_by_id(spec.partition.topic).is_some_and(|topic| topic.was_tiered());
         let recovered = PartitionPlacement {
-            reason: if self.records_move_reasons() && target.len() > 1 {
+            reason: if self.records_move_reasons() && is_moving {
                 MoveReason::Repair
             } else {
                 MoveReason::Manual
             },
             epoch: self.next_epoch(&placement),
             pin: placement.pin,
-            moving: Some(target).filter(|target| target.len() > 1),
+            moving: is_moving.then_some(target),
+            cancelled: lenders,
             moved: true,
             successor: Some(successor),
             remote_revision: if is_tiered { self.revision } else { 0 },
@@ -273,6 +289,18 @@ fn refuse_intact(
     named: &str,
 ) -> Result<(), Refusal> {
     let refuse = |why: String| Err(Refusal::MajorityIntact { partition: named.to_owned(), why });
+    // A second recovery would only make the successor begin its repair again.
+    let is_successor =
+        |report: &&ReplicaReport| placement.successor.is_some_and(|it| it.replica == report.replica);
+    let successor = best.filter(is_successor).filter(|report| report.condition == Condition::Damaged);
+    let is_complete = placement.all().all(|(node, _)| !evidence.down.contains(&node));
+    if successor.is_some_and(|report| !report.is_held) && is_complete && evidence.missing.is_none() {
+        return Err(Refusal::RecoveryWaits { partition: named.to_owned(), node: placement.replicas[0].0 });
+    }
+    if evidence.missing.is_some() {
+        return Ok(());
+    }
+
     if let Some(leader) = evidence.leader {
         return refuse(format!(
             "node {leader} is its leader; a replica that lost records is replaced automatically"
@@ -290,6 +318,37 @@ fn refuse_intact(
         );
     }
     Ok(())
+}
+
+/// Whether the best log has every committed entry, as that of an elected leader would.
+fn has_every_commit(placement: &PartitionPlacement, evidence: &Evidence) -> bool {
+    if evidence.leader.is_some() {
+        return evidence.missing.as_ref().is_some_and(|report| report.is_end_certain);
+    }
+    // During a move, any of the replicas may vote.
+    let needed =
+        if placement.moving.is_some() { placement.all().count() } else { placement.replicas.len() / 2 + 1 };
+    evidence.reports.iter().filter(|report| report.is_end_certain && !report.condition.is_lost()).count()
+        >= needed
+}
+
+/// The broker of a replica that could still take part in Raft.
+fn first_unheld(placement: &PartitionPlacement, evidence: &Evidence) -> Option<NodeId> {
+    let can_vote =
+        |report: &&ReplicaReport| matches!(report.condition, Condition::Whole | Condition::Damaged);
+    let unheld = evidence.reports.iter().filter(can_vote).find(|report| !report.is_held);
+    let home = placement.all().find(|(_, replica)| unheld.is_some_and(|report| report.replica == *replica));
+    evidence.leader.or(home.map(|(node, _)| node))
+}
+
+/// The first offset for a new record, if those up to `known_end` and beyond may have been used by records that are lost.
+fn resume_offset(topic: &Topic, known_end: Offset) -> Offset {
+    // Groups have no offsets, and an importer writes the same records at the same offsets again.
+    match topic.id == TopicId::GROUPS || topic.config.importing {
+        true => Offset(0),
+        false if topic.was_tiered() => Offset(known_end.0.saturating_add(TIERED_RECOVERY_GAP)),
+        false => Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT)),
+    }
 }
 
 /// Every current, future or cancelled replica, in rising order.

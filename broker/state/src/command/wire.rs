@@ -8,7 +8,7 @@ use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, Top
 use crate::access::wire::WireAccessChange;
 use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
-use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL};
+use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL, LENDERS_LEVEL};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::remote::{RemoteChange, Takeover};
@@ -197,6 +197,8 @@ struct WireRecover {
     resume_at: i64,
     #[prost(uint64, tag = "5")]
     term_floor: u64,
+    #[prost(int32, repeated, tag = "6")]
+    lenders: Vec<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -280,9 +282,18 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Access(change) => WireKind::Access(WireAccessChange::new(change)),
         Command::UseLevel(level) => WireKind::Found(WireFound { members: Vec::new(), level: *level }),
     };
-    let is_later = matches!(command, Command::CreateTopics { topics, .. } if topics.iter().any(|it| it.has_default_replicas));
-    let level = if is_later { DEFAULT_REPLICAS_LEVEL } else { FLOOR_LEVEL };
-    WireCommand { level, kind: Some(kind) }.encode_to_vec().into()
+    WireCommand { level: level_of(command), kind: Some(kind) }.encode_to_vec().into()
+}
+
+/// The oldest level that understands all of a command.
+fn level_of(command: &Command) -> u32 {
+    match command {
+        Command::CreateTopics { topics, .. } if topics.iter().any(|it| it.has_default_replicas) => {
+            DEFAULT_REPLICAS_LEVEL
+        }
+        Command::Recover(spec) if !spec.lenders.is_empty() => LENDERS_LEVEL,
+        _ => FLOOR_LEVEL,
+    }
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<(Command, u32), CommandError> {
@@ -370,11 +381,12 @@ fn write_recovery(spec: &RecoverySpec) -> WireRecover {
         term: spec.term.0,
         term_floor: spec.term_floor.0,
         resume_at: spec.resume_at.0,
+        lenders: spec.lenders.iter().map(|node| node.0).collect(),
     }
 }
 
 fn read_recovery(wire: WireRecover) -> Result<RecoverySpec, CommandError> {
-    let WireRecover { place, of, term, resume_at, term_floor } = wire;
+    let WireRecover { place, of, term, resume_at, term_floor, lenders } = wire;
     if place.nodes.is_empty() || resume_at < 0 {
         return Err(CommandError::Field { field: "recovery" });
     }
@@ -386,6 +398,7 @@ fn read_recovery(wire: WireRecover) -> Result<RecoverySpec, CommandError> {
         term: Term(term),
         term_floor: Term(term_floor),
         resume_at: Offset(resume_at),
+        lenders: lenders.into_iter().map(NodeId).collect(),
     })
 }
 

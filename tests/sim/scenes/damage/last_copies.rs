@@ -23,7 +23,6 @@ impl Scene {
 fn a_repair_keeps_the_acknowledged_records_whose_commit_it_cannot_prove() {
     let mut scene = Scene::new();
     let [deposed, second, third] = scene.hosts;
-    scene.world.agreement.allows_losses = true;
     let first = scene.write(1)[0].index.next();
     scene.world.answers.clear();
     (0..20).for_each(|_| scene.world.hand_over(deposed, scene.partition, Acks::All));

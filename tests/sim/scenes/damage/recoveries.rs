@@ -7,7 +7,7 @@ use super::scene::{Scene, offsets};
 use super::*;
 
 impl Scene {
-    fn request_recovery(&mut self, validate_only: bool) -> Result<Recovery, Refusal> {
+    pub(super) fn request_recovery(&mut self, validate_only: bool) -> Result<Recovery, Refusal> {
         let controller = self.world.leader(PartitionId::CONTROL).expect("a controller");
         let call = Call::Recover { topic: "t".into(), partition: 0, validate_only, conflict: None };
         let ticket = self.world.ticket(controller, Waiting::Scene);
@@ -21,10 +21,10 @@ impl Scene {
     }
 
     /// Repeats the request, as the SDK does, for at most 30 s.
-    fn recover(&mut self) -> Result<Recovery, Refusal> {
+    pub(super) fn recover(&mut self) -> Result<Recovery, Refusal> {
         for _ in 0..100 {
             match self.request_recovery(false) {
-                Err(Refusal::RecoveryWaits { .. }) => {}
+                Err(Refusal::RecoveryWaits { .. } | Refusal::Unheard { .. }) => {}
                 result => return result,
             }
         }
@@ -117,27 +117,59 @@ fn a_log_that_has_lost_its_end_is_repaired_for_a_recovery_too() {
 }
 
 #[test]
-fn a_recovery_that_cannot_fetch_says_so_before_it_gives_up_more_than_planned() {
+fn a_successor_that_cannot_fetch_waits_instead_of_giving_up_more_than_planned() {
     for is_disk_full in [false, true] {
         let (mut scene, segments) = stage(|scene| scene.shorten_segment(scene.hosts[1], 5, 200_000));
+        let kept = scene.hosts[0];
         if is_disk_full {
-            scene.fill_disk(scene.hosts[0], 200_000);
+            scene.fill_disk(kept, 200_000);
         } else {
             scene.world.network.drops =
                 Box::new(|letter| matches!(letter, Letter::Message(it) if it.wanted.is_some()));
         }
-        let failed = scene.recover();
-        assert!(matches!(failed, Err(Refusal::RecoveryIncomplete { .. })), "{failed:?}");
-        assert!(!scene.is_replaced(scene.hosts[1]));
-        assert_eq!(scene.request_recovery(true).expect("a plan").sources, []);
-
         scene.recover().expect("a recovery");
-        assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[2..]));
+        scene.world.pulses(600);
+        assert_eq!(scene.world.leader(scene.partition), None);
+        let remedy = if is_disk_full { "add space to this broker" } else { "fix that broker, or stop it" };
+        assert!(scene.health(kept).contains(remedy), "{}", scene.health(kept));
+        assert!(matches!(scene.request_recovery(false), Err(Refusal::RecoveryWaits { .. })));
+
+        scene.world.hosts[kept].fs.set_quota(None);
+        scene.world.network.drops = Box::new(|_| false);
+        scene.world.pulses(200);
+        assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[1..]));
     }
 }
 
 #[test]
-fn a_replica_returns_to_raft_if_no_recovery_follows_its_final_repair() {
+fn a_second_recovery_ends_the_wait_for_a_broker_that_is_lost_after_the_first() {
+    let (mut scene, segments) = stage(|scene| scene.shorten_segment(scene.hosts[1], 5, 200_000));
+    let [kept, source, third] = scene.hosts;
+    scene.world.network.drops =
+        Box::new(|letter| matches!(letter, Letter::Message(it) if it.wanted.is_some()));
+    scene.recover().expect("a recovery");
+
+    // The third broker returns only for the quorum of the control partition. Its replica has been given up.
+    scene.world.start(third);
+    scene.world.reconnect();
+    scene.world.pulses(50);
+    scene.kill(source);
+    scene.world.detect_stopped_brokers();
+    scene.world.network.drops = Box::new(|_| false);
+    scene.world.pulses(200);
+    assert!(
+        scene.health(kept).contains("if they are lost, run `caudal cluster recover t:0"),
+        "{}",
+        scene.health(kept)
+    );
+
+    scene.recover().expect("a recovery");
+    assert_eq!(scene.readable_on_leader(&segments.concat()), offsets(&segments[2..]));
+    scene.write(1);
+}
+
+#[test]
+fn a_replica_returns_to_raft_if_no_recovery_follows_its_hold() {
     let (mut scene, segments) = stage(|_| {});
     let waiting = scene.request_recovery(false);
     assert!(matches!(waiting, Err(Refusal::RecoveryWaits { .. })), "{waiting:?}");
@@ -148,7 +180,7 @@ fn a_replica_returns_to_raft_if_no_recovery_follows_its_final_repair() {
     scene.world.pulses(300);
     for at in scene.hosts {
         assert!(scene.world.probe(at, scene.partition).is_some() && !scene.is_replaced(at), "host {at}");
-        assert_eq!(scene.readable(at, &segments[1..].concat()), offsets(&segments[1..]));
+        assert_eq!(scene.readable(at, &segments.concat()), offsets(&segments));
     }
 }
 

@@ -14,7 +14,6 @@ use crate::rot::segments;
 impl Cluster {
     /// Damages the batch at an offset on every replica, and waits until loss entries have replaced it.
     fn lose_batch(&mut self, offset: i64) {
-        self.world.agreement.allows_losses = true;
         for at in 0..3 {
             let fs = &self.world.hosts[at].fs;
             let home = paths::partition_home(Path::new(ROOT), partition());
