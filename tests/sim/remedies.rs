@@ -97,7 +97,11 @@ impl World {
         self.free_disk_space();
         for id in record_partitions() {
             self.copy_unreadable_segments(id);
-            self.give_up_missing_entries(id);
+            // Within the budget, nothing may be given up.
+            if self.copies.is_some() {
+                self.give_up_if_missing(id);
+                self.recover_if_advised(id);
+            }
             self.end_outage(id);
             self.restore_replication(id);
             self.accept_reported_losses(id);
@@ -195,18 +199,21 @@ impl World {
         }
     }
 
-    /// The first step of `caudal cluster accept-loss`, or a recovery that health keeps advising although the partition has a leader.
-    fn give_up_missing_entries(&mut self, id: PartitionId) {
+    /// The first step of `caudal cluster accept-loss`.
+    pub(crate) fn give_up_if_missing(&mut self, id: PartitionId) {
+        let mut texts = (0..self.hosts.len()).flat_map(|at| self.replica_problems(at, id));
+        if texts.any(|text| text.contains(MISSING) && text.contains(ACCEPT_LOSS)) {
+            self.coverage.counts.add("missing entries", 1);
+            self.try_recovery(id);
+        }
+    }
+
+    /// A recovery that health keeps advising although the partition has a leader.
+    fn recover_if_advised(&mut self, id: PartitionId) {
         let is_advised = self.is_recovery_advised(id) && self.ready_leader(id).is_some();
         let seconds = self.operator.advised.entry(id).or_default();
         *seconds = if is_advised { *seconds + 1 } else { 0 };
-        let is_lasting = *seconds >= REPAIR_SECONDS;
-
-        let mut texts = (0..self.hosts.len()).flat_map(|at| self.replica_problems(at, id));
-        let is_missing = texts.any(|text| text.contains(MISSING) && text.contains(ACCEPT_LOSS));
-        // Within the budget, nothing may be given up.
-        if (is_missing || is_lasting) && self.copies.is_some() {
-            self.coverage.counts.add("missing entries", 1);
+        if *seconds >= REPAIR_SECONDS {
             self.try_recovery(id);
         }
     }

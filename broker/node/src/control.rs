@@ -437,12 +437,10 @@ impl Node {
         self.partitions.get(&id).map(|partition| partition.repair_peers(&self.shard)).unwrap_or_default()
     }
 
-    /// The first term of the replica here, if it has taken over a log in a recovery that has other replicas too.
+    /// The first term of the replica here, if it has taken over a log in a recovery.
     pub fn successor_term(&self, id: PartitionId) -> Option<Term> {
-        let placement = self.partitions.get(&id)?.placement();
-        let successor =
-            placement.successor.filter(|successor| successor.of.is_some() && placement.nodes.len() > 1)?;
-        Some(successor.term)
+        let successor = self.partitions.get(&id)?.placement().successor?;
+        successor.of.map(|_| successor.term)
     }
 
     /// Whether the replica here leads, but is not ready, and has followers that need entries which it cannot read.

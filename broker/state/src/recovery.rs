@@ -185,18 +185,27 @@ pub struct RecoverySpec {
 impl Evidence {
     /// The replica with the most entries, by the rule that voters use to choose a leader. Unless the successor can fetch from the
     /// others, one that lacks fewer compacted records ranks first: these may be the only records of their keys.
-    pub(super) fn best(&self, can_fetch: bool) -> Option<&ReplicaReport> {
+    pub(super) fn best(&self, can_fetch: bool, wanted: &[(NodeId, ReplicaId)]) -> Option<&ReplicaReport> {
         self.with_logs().max_by_key(|report| {
             let compacted = Reverse(report.missing_offsets);
             let state = (compacted, !report.has_damage, report.condition == Condition::Whole);
-            ((!can_fetch).then_some(compacted), report.last_term, report.last_index, state, report.replica)
+            // The successor's broker keeps a replica, which would undo a move away from it.
+            let stays = wanted.iter().any(|(_, replica)| *replica == report.replica);
+            (
+                (!can_fetch).then_some(compacted),
+                report.last_term,
+                report.last_index,
+                state,
+                stays,
+                report.replica,
+            )
         })
     }
 
     /// Whether the recovery must keep the other logs, and let the successor give up the damaged entries that they lack too.
     pub(super) fn needs_sources(&self) -> bool {
         let is_damaged =
-            self.best(false).is_some_and(|best| best.has_damage && !self.sources(best).is_empty());
+            self.best(false, &[]).is_some_and(|best| best.has_damage && !self.sources(best).is_empty());
         is_damaged || self.missing.is_some() || self.reports.iter().any(|report| report.is_held)
     }
 

@@ -137,8 +137,9 @@ pub(crate) fn record_of_segments(
     let Some(start) = start(fs, home, partition, &generations(&names(fs, home)?), None)? else {
         return Ok(None);
     };
+    // Every frame counts as durable, so that a scan never takes damage for a torn tail, and continues after it.
     let mut record =
-        PartitionMeta { commit: MARK_UNKNOWN, durable_index: MARK_UNKNOWN, ..PartitionMeta::default() };
+        PartitionMeta { commit: MARK_UNKNOWN, durable_index: MARK_UNKNOWN - 1, ..PartitionMeta::default() };
     record.set_start(&start);
     Ok(Some(record))
 }

@@ -1,8 +1,12 @@
 //! Rebuilding segments from another replica's entries, and from what is left on this broker.
 
+use caudal_broker_base::ids::Term;
+
 use super::*;
-use crate::rig::{PARTITION, Rig, SMALL, Script, payload_at};
-use crate::{Entry, Job, MetaChange, MetaField, OffsetRange, ReadError, Recovered, Round, Voters};
+use crate::rig::{BIG, PARTITION, Rig, SMALL, Script, payload_at};
+use crate::{
+    Entry, Job, MetaChange, MetaField, OffsetRange, PartitionMeta, ReadError, Recovered, Round, Voters,
+};
 
 /// A log of several segments, and its entries.
 fn filled() -> (Rig, Vec<Entry>) {
@@ -61,7 +65,7 @@ fn look_at_damage(rig: &mut Rig, entries: &[Entry], intact_too: bool) -> usize {
                 }
                 Progress::Built(built) => break install(rig, &stretch, built),
                 Progress::Whole if intact_too => break rig.log.is_whole(&stretch),
-                Progress::Whole | Progress::Differs(_) | Progress::Unread(_) => panic!("{progress:?}"),
+                Progress::Whole | Progress::Differs(_) => panic!("{progress:?}"),
             }
         }
     }
@@ -245,7 +249,7 @@ fn repair_alone(rig: &mut Rig) {
     let mut progress = rig.log.reader().repair(stretch, None).unwrap();
     loop {
         progress = match progress {
-            Progress::Lacks(rebuild, run) => rebuild.go_on_without(rig.log.with_terms(run)).unwrap(),
+            Progress::Lacks(rebuild, run) => rebuild.give_up(rig.log.with_terms(run)).unwrap(),
             Progress::Built(built) => return install(rig, &stretch, built),
             other => panic!("{other:?}"),
         };
@@ -262,29 +266,33 @@ fn without_second_file() -> Rig {
     rig
 }
 
-/// A person renamed the file, or put another segment's file in its place: a start notices it.
 #[test]
-fn nothing_takes_the_place_of_entries_that_lie_under_another_name() {
-    for swapped in [false, true] {
-        let (mut rig, entries) = filled();
-        let (own, kept) = (rig.segment(2), rig.folder().join("kept"));
-        std::fs::rename(&own, &kept).unwrap();
-        if swapped {
-            std::fs::rename(rig.segment(1), &own).unwrap();
-            std::fs::rename(&kept, rig.segment(1)).unwrap();
-        }
-        rig.log.shared.forget(2);
-        let base = rig.log.shared.segments().sealed[1].base;
-        rig.log.shared.damaged_entries().note(base.index.next());
-        let stretch = stretch(&mut rig).unwrap();
-        let progress = rig.log.reader().repair(stretch, None).unwrap();
-        let Progress::Lacks(rebuild, run) = progress else { panic!("{progress:?}") };
-        let progress = rebuild.go_on_without(rig.log.with_terms(run)).unwrap();
-        assert!(matches!(progress, Progress::Unread(_)), "{progress:?}");
-        rig.mark();
-        assert_eq!(rig.restart().holes, []);
-        assert_eq!(rig.entries().len(), entries.len());
+fn the_meta_log_has_the_terms_of_a_hole_until_a_truncation() {
+    let mut rig = Rig::new(BIG);
+    let mut script = Script::start();
+    let mut entries = Vec::new();
+    for term in [6, 6, 8, 9, 9] {
+        script.term = term;
+        entries.extend(script.batches(1));
     }
+    rig.append(&entries);
+    rig.mark();
+
+    // Only the first and the last entry remain.
+    let frames = rig.frames(1);
+    rig.damage(1, frames[1].0, |bytes| bytes[..(frames[4].0 - frames[1].0) as usize].fill(0));
+    assert_eq!(rig.restart().holes.len(), 1);
+    for entry in &entries {
+        assert_eq!(rig.log.term_of(entry.index), entry.term);
+        assert_eq!(rig.log.known_term_from(entry.index), Some(entry.term));
+    }
+
+    let mut meta = PartitionMeta { durable_index: entries[4].index.0, ..PartitionMeta::default() };
+    let lowered = MetaField::LowerDurable { index: entries[2].index, term: Term(8) };
+    for what in [rig.log.terms_to_store(entries[4].index), lowered] {
+        meta = PartitionMeta::after(Some(meta), &MetaChange { partition: PARTITION, what }).unwrap();
+    }
+    assert_eq!(meta.stored_terms().next_back(), Some((entries[2].index, Term(8))));
 }
 
 #[test]

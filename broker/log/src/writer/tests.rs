@@ -69,7 +69,8 @@ fn the_durable_mark_speaks_of_completed_syncs_and_comes_once_a_second() {
     rig.finish(round);
     rig.append(&script.batches(1));
     let round = rig.plan();
-    assert_eq!(metas(&round), [&MetaField::Durable { index: Index(12), term: Term(6) }]);
+    let terms = MetaField::Terms(vec![(Index(10), Term(5)), (Index(11), Term(6))]);
+    assert_eq!(metas(&round), [&MetaField::Durable { index: Index(12), term: Term(6) }, &terms]);
     rig.finish(round);
     rig.append(&script.batches(1));
     let round = rig.plan();

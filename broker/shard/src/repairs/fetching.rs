@@ -6,6 +6,7 @@ use caudal_broker_log::{Entry, Log, Rebuild};
 use caudal_broker_node::{LogEvent, Now, RepairPeers};
 use caudal_proto::peer::{self, Lack};
 
+use super::history::has_possible_term;
 use super::last_resort::LastResort;
 use super::lending::entry_from_peer;
 use super::state::Waiting;
@@ -149,11 +150,11 @@ impl Shard {
 
         let has_other_history = entries
             .first()
-            .is_some_and(|entry| !entry.replaces_damage() && entry.term < open.log.term_of(entry.index));
+            .is_some_and(|entry| !entry.replaces_damage() && !has_possible_term(&open.log, entry));
         let sender = (from, response.discarded);
         let unusable_to = repair.history.filter(&open.log, sender, &mut entries, Index(response.shared_to));
         if has_other_history && !response.discarded {
-            mark!("repair: a replica has an older history");
+            mark!("repair: a replica has another history");
             response.set_lack(Lack::NotReached);
         } else if let Some(last) = unusable_to {
             response.set_lack(Lack::Damaged);

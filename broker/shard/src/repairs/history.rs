@@ -43,10 +43,7 @@ impl History {
             let mut runs = self.rejected.iter().filter(|run| run.sender == sender);
             runs.find(|run| (run.first..=run.last).contains(&entry.index)).map(|run| run.last)
         };
-        let fits = |entry: &Entry| {
-            let term_max = log.known_term_from(entry.index).unwrap_or(log.last().1);
-            (log.term_of(entry.index)..=term_max).contains(&entry.term)
-        };
+        let fits = |entry: &Entry| has_possible_term(log, entry);
 
         // A loss entry may have another term than the entry that it replaces, so the sender may well have the later ones.
         let misfits = entries.iter().take_while(|entry| !fits(entry)).last().map(|entry| entry.index);
@@ -93,4 +90,10 @@ impl History {
         self.received.clear();
         true
     }
+}
+
+/// Whether the log can have had this entry. If the meta log has stored its term, only that one is possible.
+pub(super) fn has_possible_term(log: &Log, entry: &Entry) -> bool {
+    let term_max = log.known_term_from(entry.index).unwrap_or(log.last().1);
+    (log.term_of(entry.index)..=term_max).contains(&entry.term)
 }

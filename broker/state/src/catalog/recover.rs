@@ -95,7 +95,7 @@ impl Catalog {
 
         let replicas = self.survivors(&placement, &evidence, &named)?;
         let needs_sources = evidence.needs_sources();
-        let best = evidence.best(needs_sources);
+        let best = evidence.best(needs_sources, placement.wanted());
         refuse_intact(&placement, &evidence, best, &named)?;
         if needs_sources && self.level_in_use() < LENDERS_LEVEL {
             let down = self.members().map(|member| member.id).filter(|node| evidence.down.contains(node));

@@ -85,6 +85,7 @@ fn recovery(of: Option<ReplicaId>) -> RecoverySpec {
         partition: place(),
         before: vec![ReplicaId(8), ReplicaId(9)],
         to: vec![NodeId(2), NodeId(1)],
+        lenders: Vec::new(),
         of,
         term: Term(7),
         term_floor: Term(7),
@@ -130,6 +131,12 @@ fn a_command_has_nothing_that_the_previous_release_would_pass_over() {
         };
         assert_eq!(unknown.as_deref(), expected, "of a later level: {command:?}");
     }
+}
+
+#[test]
+fn a_recovery_with_lenders_has_level_5() {
+    let command = Command::Recover(RecoverySpec { lenders: vec![NodeId(3)], ..recovery(Some(ReplicaId(9))) });
+    assert_eq!(Command::decode_with_level(&command.encode()), Ok((command, 5)));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A lagging replica has the first entries of a damaged range, and no replica has the rest. No chain value can verify them.
 
 use caudal_broker::ids::Index;
-use caudal_broker::log::Kind;
+use caudal_broker::log::{Kind, MetaChange, MetaField};
 
 use super::scene::{Part, Scene};
 use super::*;
@@ -48,29 +48,35 @@ fn the_uncommitted_tail_of_an_earlier_leader_does_not_replace_lost_records() {
         let receipts = scene.write_old(2);
         assert_eq!((receipts[0].index, receipts[0].base_offset.0), (uncommitted.next(), 1));
         destroy_two_entries(&mut scene, uncommitted, deposed);
+        scene.give_up();
 
         for at in scene.hosts {
             assert_eq!(kind_of(&scene, at, uncommitted), Some(Kind::Loss), "host {at}, tail {tail}");
             assert!(scene.health(at).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(at));
-            assert!(scene.has(at, &receipts[1]) && !scene.is_replaced(at));
+            assert!(scene.has(at, &receipts[1]));
         }
         scene.write(1);
     }
 }
 
 #[test]
-fn a_record_before_a_loss_is_kept_if_its_term_or_its_commit_proves_it() {
+fn a_record_before_a_loss_is_kept_although_no_replica_that_has_it_knows_its_commit() {
     for has_new_term in [false, true] {
         let mut scene = Scene::new();
         let [_, follower, lagging] = scene.hosts;
         scene.write_old(1);
-        let kept = if has_new_term { scene.write_old(1) } else { scene.write(1) };
+        let kept = scene.write(1);
         scene.kill(lagging);
         if has_new_term {
-            scene.world.elect(follower, scene.partition);
+            scene.world.pulses(100);
+            let leader = scene.world.leader(scene.partition);
+            scene
+                .world
+                .elect(if leader == Some(follower) { scene.hosts[0] } else { follower }, scene.partition);
         }
         scene.write_old(2);
         destroy_two_entries(&mut scene, kept[0].index, lagging);
+        scene.give_up();
 
         for at in scene.hosts {
             assert!(scene.has(at, &kept[0]), "host {at}, new term: {has_new_term}");
@@ -79,12 +85,42 @@ fn a_record_before_a_loss_is_kept_if_its_term_or_its_commit_proves_it() {
     }
 }
 
+/// Release 0.8.0 stores no terms. The earlier leader's entry then has a possible term, and nothing contradicts it.
+#[test]
+fn without_stored_terms_an_entry_before_a_loss_is_not_trusted() {
+    let mut scene = Scene::new();
+    let deposed = scene.hosts[0];
+    let uncommitted = scene.write_old(1)[0].index.next();
+    leave_uncommitted(&mut scene, deposed, 1);
+    scene.world.pulses(100);
+    let receipts = scene.write_old(2);
+
+    for at in [scene.hosts[1], scene.hosts[2]] {
+        scene.kill(at);
+        let mut meta =
+            MetaLog::open(scene.world.hosts[at].fs.clone(), Path::new("/data")).expect("a meta log");
+        let change = MetaChange { partition: scene.partition, what: MetaField::Terms(Vec::new()) };
+        meta.append(&[change]).and_then(|()| meta.sync()).expect("a disk that works");
+        scene.damage(at, uncommitted, Part::Header);
+        scene.damage(at, uncommitted.next(), Part::Header);
+    }
+    scene.hosts.into_iter().for_each(|at| scene.world.start(at));
+    scene.world.pulses(100);
+    scene.give_up();
+
+    for at in scene.hosts {
+        assert_eq!(kind_of(&scene, at, uncommitted), Some(Kind::Loss), "host {at}");
+        assert!(scene.has(at, &receipts[1]));
+    }
+}
+
 /// Each of the two is replaced only if the other is intact.
 #[test]
-fn two_damaged_replicas_with_diverged_tails_refer_to_the_runbook() {
+fn two_damaged_replicas_with_diverged_tails_wait_for_a_command_that_keeps_what_was_committed() {
     let mut scene = Scene::new();
     let first_leader = scene.hosts[0];
-    let first_tail = scene.write_old(1)[0].index.next();
+    let committed = scene.write_old(1);
+    let first_tail = committed[0].index.next();
     leave_uncommitted(&mut scene, first_leader, 3);
     scene.world.pulses(100);
     let second_leader = scene.world.leader(scene.partition).expect("a leader");
@@ -98,53 +134,41 @@ fn two_damaged_replicas_with_diverged_tails_refer_to_the_runbook() {
 
     assert_eq!(scene.world.leader(scene.partition), None);
     for at in [first_leader, second_leader] {
-        assert!(scene.health(at).contains("see the runbook"), "{}", scene.health(at));
+        assert!(scene.health(at).contains("caudal cluster "), "{}", scene.health(at));
     }
+
+    scene.give_up();
+    assert!(scene.hosts.into_iter().all(|at| scene.has(at, &committed[0])));
+    scene.write(1);
 }
 
-/// A replica that starts with damage assumes the lowest possible terms for its loss entries. A running one knows the real ones.
 #[test]
-fn loss_entries_with_a_lower_term_do_not_hide_the_intact_entries_after_them() {
+fn a_loss_entry_has_the_term_of_the_entry_that_it_replaces() {
     let mut scene = Scene::new();
-    let [restarted, running, quarantined] = scene.hosts;
     let noop = scene.write_old(1)[0].index.next();
-    scene.world.elect(running, scene.partition);
+    scene.world.elect(scene.hosts[1], scene.partition);
     let receipts = scene.write_old(3);
     assert_eq!(receipts[0].index, noop.next());
 
-    scene.kill(restarted);
-    scene.kill(quarantined);
     for at in scene.hosts {
+        scene.kill(at);
         scene.damage(at, noop, Part::Header);
         scene.damage(at, receipts[0].index, Part::Header);
-        if at != restarted {
-            scene.damage(at, receipts[1].index, Part::Header);
-        }
     }
-
-    // Only the restarted replica gets responses, so it writes its loss entries first.
-    let first = scene.replica(restarted).0;
-    let only_to = |replica: u64| {
-        Box::new(
-            move |letter: &Letter| matches!(letter, Letter::Message(it) if it.wanted.is_some() && it.from != replica),
-        )
-    };
-    scene.world.network.drops = only_to(first);
-    scene.world.start(restarted);
-    scene.world.start(quarantined);
+    scene.hosts.into_iter().for_each(|at| scene.world.start(at));
     scene.world.pulses(100);
-    assert_eq!(kind_of(&scene, restarted, noop), Some(Kind::Loss));
+    scene.give_up();
 
-    scene.world.network.drops = only_to(scene.replica(running).0);
-    scene.scrub(running);
-    scene.world.pulses(250);
-    assert_eq!(kind_of(&scene, running, noop), Some(Kind::Loss));
-    assert!(scene.has(running, &receipts[1]));
+    for host in &scene.world.hosts {
+        let entries = crate::agreement::entries(host, scene.partition, noop, receipts[1].index);
+        let found: Vec<_> = entries.iter().map(|entry| (entry.kind, entry.term)).collect();
+        assert_eq!(found, [(Kind::Loss, receipts[0].term); 2]);
+    }
 }
 
-/// Raft cannot truncate the follower's committed entry, and the uncommitted one after it prevents a repair.
+/// Raft cannot truncate the follower's committed entry, and the uncommitted one after it prevents its repair.
 #[test]
-fn a_follower_whose_committed_entry_is_lost_with_another_term_is_closed_instead_of_lagging_for_ever() {
+fn a_follower_whose_log_ends_in_a_loss_gets_the_same_entries_as_the_others() {
     let mut scene = Scene::new();
     let [_, leader, lagging] = scene.hosts;
     let noop = scene.write_old(1)[0].index.next();
@@ -164,14 +188,12 @@ fn a_follower_whose_committed_entry_is_lost_with_another_term_is_closed_instead_
 
     scene.damage(lagging, noop, Part::Header);
     scene.damage(lagging, noop.next(), Part::Header);
+    scene.world.note_damage(lagging, &[scene.partition]);
     destroy_two_entries(&mut scene, noop, lagging);
-    assert_eq!(kind_of(&scene, leader, noop), Some(Kind::Loss));
     scene.world.network.drops = Box::new(|_| false);
-    scene.world.pulses(100);
+    scene.give_up();
 
-    let reports = std::mem::take(&mut scene.world.wrong);
-    assert_eq!(reports.len(), 1, "{reports:?}");
-    assert!(reports[0].starts_with(&format!("broker {lagging} closes")), "{reports:?}");
-    assert!(reports[0].contains(&format!("the committed entry {noop} has the term")), "{reports:?}");
+    assert_eq!(kind_of(&scene, lagging, noop), Some(Kind::Loss));
+    assert_eq!(scene.world.wrong, [""; 0]);
     scene.write(1);
 }

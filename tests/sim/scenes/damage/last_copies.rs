@@ -20,14 +20,20 @@ impl Scene {
 }
 
 #[test]
-fn a_repair_keeps_the_acknowledged_records_whose_commit_it_cannot_prove() {
+fn the_stored_terms_prove_acknowledged_records_whose_commit_is_not_stored() {
     let mut scene = Scene::new();
     let [deposed, second, third] = scene.hosts;
     let first = scene.write(1)[0].index.next();
     scene.world.answers.clear();
     (0..20).for_each(|_| scene.world.hand_over(deposed, scene.partition, Acks::All));
     scene.keep_last_copies(1);
-    assert_eq!(scene.world.answers.iter().filter(|it| matches!(it, Reply::Produced(Ok(_)))).count(), 20);
+    let mut receipts = Vec::new();
+    for reply in std::mem::take(&mut scene.world.answers) {
+        if let Reply::Produced(Ok(receipt)) = reply {
+            receipts.push(receipt);
+        }
+    }
+    assert_eq!(receipts.len(), 20);
 
     scene.kill(deposed);
     let stored = intact_batches(&scene.world.hosts[deposed], &[scene.partition]);
@@ -42,7 +48,13 @@ fn a_repair_keeps_the_acknowledged_records_whose_commit_it_cannot_prove() {
     }
     scene.hosts.into_iter().for_each(|at| scene.world.start(at));
     scene.keep_last_copies(600);
-    assert!(scene.hosts.into_iter().all(|at| scene.has(at, &later[0])));
+    scene.give_up();
+    scene.keep_last_copies(1);
+
+    receipts.extend(later);
+    for at in scene.hosts {
+        assert_eq!((scene.readable(at, &receipts).len(), scene.health(at).as_str()), (receipts.len(), ""));
+    }
     scene.write(1);
 }
 

@@ -1,6 +1,7 @@
 //! Records that no replica has are reported until an operator accepts their loss.
 
 use caudal_broker::ids::{Index, Offset};
+use caudal_broker::refusal::Refusal;
 use caudal_broker::state::{Request, accepted_losses};
 
 use super::scene::{Part, Scene};
@@ -26,8 +27,14 @@ impl Scene {
         self.world.pulses(40);
     }
 
-    /// Damages a batch on every replica, and waits for the repairs.
+    /// Damages a batch on every replica, and gives it up.
     fn lose(&mut self, receipt: &Receipt) {
+        self.damage_everywhere(receipt);
+        self.give_up();
+    }
+
+    /// Damages a batch on every replica, and waits for the repairs.
+    fn damage_everywhere(&mut self, receipt: &Receipt) {
         for at in self.hosts {
             self.damage(at, receipt.index, Part::Payload);
             self.scrub(at);
@@ -77,7 +84,52 @@ fn a_loss_is_reported_across_restarts_until_exactly_that_loss_is_accepted() {
     scene.lose(&receipts[2]);
     scene.assert_reported(Some("2 to 2"));
     scene.accept_loss();
-    scene.assert_repaired(&[receipts[0].clone(), receipts[3].clone()]);
+    scene.assert_reported(None);
+    assert!(scene.hosts.into_iter().all(|at| scene.readable(at, &receipts) == [0, 3]));
+}
+
+#[test]
+fn a_running_partition_gives_nothing_up_without_the_command_and_then_skips_no_offset() {
+    let mut scene = Scene::new();
+    let mut receipts = scene.write_old(3);
+    scene.damage_everywhere(&receipts[1]);
+    scene.world.pulses(600);
+    receipts.extend(scene.write_old(2));
+    for at in scene.hosts {
+        let reader = scene.world.reader_at(at, scene.partition).expect("a log");
+        assert!(reader.awaits_recovery() && reader.lost_at(Offset(1)).is_none());
+        assert!(
+            scene.health(at).contains("give them up with `caudal cluster accept-loss t:0`"),
+            "{}",
+            scene.health(at)
+        );
+    }
+
+    // A dry run stops nothing, and the first request only holds the replicas.
+    assert_eq!(scene.request_recovery(true).expect("a plan").resume_at, Offset(5));
+    receipts.extend(scene.write(1));
+    assert!(matches!(scene.request_recovery(false), Err(Refusal::RecoveryWaits { .. })));
+    assert!(scene.hosts.into_iter().all(|at| !scene.is_replaced(at)));
+
+    scene.give_up();
+    receipts.extend(scene.write_old(1));
+    for at in scene.hosts {
+        assert_eq!(scene.readable(at, &receipts), [0, 2, 3, 4, 5, 6], "host {at}");
+    }
+    scene.assert_reported(Some("1 to 1"));
+}
+
+#[test]
+fn a_healthy_partition_cannot_be_recovered_and_a_missing_record_that_is_trimmed_needs_no_command() {
+    let mut scene = Scene::new();
+    let receipts = scene.write_old(3);
+    assert!(matches!(scene.request_recovery(false), Err(Refusal::MajorityIntact { .. })));
+
+    scene.damage_everywhere(&receipts[1]);
+    scene.trim(Offset(3));
+    scene.world.pulses(100);
+    scene.assert_repaired(&[]);
+    assert!(matches!(scene.request_recovery(false), Err(Refusal::MajorityIntact { .. })));
 }
 
 #[test]
@@ -109,6 +161,7 @@ fn a_loss_entry_does_not_take_the_time_of_the_entry_after_it() {
     }
     scene.hosts.into_iter().for_each(|at| scene.world.start(at));
     scene.world.pulses(100);
+    scene.give_up();
 
     for at in scene.hosts {
         let replacement = stored(&scene, at);
@@ -117,34 +170,34 @@ fn a_loss_entry_does_not_take_the_time_of_the_entry_after_it() {
     }
 }
 
-/// The leader keeps entries in memory for a follower that lacks them. After a loss, they are no longer those of its log.
+/// The leader keeps entries in memory for a follower that lacks them, and sends them after all have reported them as missing.
 #[test]
-fn a_follower_that_was_behind_receives_the_loss_entries_of_its_leader() {
+fn a_copy_that_arrives_before_the_command_is_kept() {
     let mut scene = Scene::new();
     let [leader, follower, behind] = scene.hosts;
     scene.write_old(1);
-    let replica = scene.world.probe(behind, scene.partition).expect("a replica").replica.0;
+    let replica = scene.replica(behind).0;
     scene.world.network.drops = Box::new(
         move |letter| matches!(letter, Letter::Message(it) if it.to == replica && !it.entries.is_empty()),
     );
-    let index = scene.write_old(3)[1].index;
-    let has_loss_entry = |scene: &Scene, at: usize| {
-        let entries = crate::agreement::entries(&scene.world.hosts[at], scene.partition, index, index.next());
-        entries.first().is_some_and(|entry| entry.kind == caudal_broker::log::Kind::Loss)
-    };
-
+    let receipts = scene.write_old(3);
     for at in [leader, follower] {
-        scene.damage(at, index, Part::Payload);
+        scene.damage(at, receipts[1].index, Part::Payload);
         scene.scrub(at);
     }
     scene.world.pulses(60);
-    assert!(has_loss_entry(&scene, leader), "{}", scene.health(leader));
-    assert_eq!(scene.world.leader(scene.partition), Some(leader));
+    assert!(scene.health(leader).contains("missing on every replica"), "{}", scene.health(leader));
 
     scene.world.network.drops = Box::new(|_| false);
     scene.world.pulses(60);
-    assert!(has_loss_entry(&scene, behind));
-    scene.assert_reported(Some("2 to 2"));
+    assert!(scene.has(behind, &receipts[1]));
+
+    // The hold makes the repairs ask again, so that the recovery may not even be needed.
+    drop(scene.recover());
+    scene.world.pulses(500);
+    scene.assert_reported(None);
+    assert!(scene.hosts.into_iter().all(|at| scene.readable(at, &receipts).len() == 3));
+    scene.write(1);
 }
 
 /// Also returns the fourth host, which has no replica of the partition.
@@ -184,6 +237,8 @@ fn a_move_away_from_a_lost_log_ends_although_the_other_replicas_have_lost_an_ent
 
     scene.world.start(lost);
     scene.world.pulses(300);
+    assert!(scene.health(leader).contains("caudal cluster recover t:0"), "{}", scene.health(leader));
+    scene.give_up();
     assert!(scene.health(leader).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(leader));
     assert!(scene.has(spare, &receipts[2]));
     assert!(scene.world.probe(lost, partition).is_none());
@@ -208,10 +263,10 @@ fn a_new_replica_without_a_log_does_not_delay_a_loss() {
     }
     scene.world.pulses(100);
     assert_eq!(scene.world.probe(spare, partition).expect("a replica").last, Index(0));
-    assert!(scene.health(leader).starts_with("offsets 1 to 1 were damaged"), "{}", scene.health(leader));
+    assert!(scene.health(leader).contains("missing on every replica"), "{}", scene.health(leader));
 
     scene.world.network.drops = Box::new(|_| false);
-    scene.world.pulses(300);
+    scene.give_up();
     assert!(scene.has(spare, &receipts[2]));
     scene.write(1);
 }

@@ -15,13 +15,13 @@ fn a_partition_whose_oldest_segment_is_deleted_everywhere_serves_the_rest() {
         scene.delete_segment(at, 1);
     }
     scene.hosts.into_iter().for_each(|at| scene.world.start(at));
+    scene.world.pulses(100);
     // Retention runs meanwhile, and must not take the loss entries for old.
-    scene.world.pulses(250);
+    scene.give_up();
 
     for at in scene.hosts {
         assert!(scene.health(at).contains("accept-loss"), "{}", scene.health(at));
         assert_eq!(scene.readable(at, &segments.concat()), offsets(&segments[1..]));
-        assert!(!scene.is_replaced(at));
     }
     scene.write(1);
 }

@@ -1,5 +1,6 @@
 //! An operator recovers a partition whose running replicas have different damage, while its third broker is lost.
 
+use caudal_broker::ids::Index;
 use caudal_broker::refusal::Refusal;
 use caudal_broker::state::{self, Recovery};
 
@@ -29,6 +30,16 @@ impl Scene {
             }
         }
         panic!("the recovery waits for ever");
+    }
+
+    /// Does the first step of `caudal cluster accept-loss`, and waits until all replicas have copied the result.
+    pub(super) fn give_up(&mut self) -> Recovery {
+        let recovery = self.recover().expect("a recovery");
+        self.world.agreement.forget_from(self.partition, Index(0));
+        self.world.agreement.superseded.extend(recovery.replicas.iter().map(|survivor| survivor.replica));
+        self.world.pulses(200);
+        assert_eq!(self.world.agreement.disagreement(&self.world.hosts), None);
+        recovery
     }
 
     fn readable_on_leader(&mut self, receipts: &[Receipt]) -> Vec<i64> {

@@ -29,6 +29,7 @@ impl Cluster {
             self.world.scrub_damaged_logs(at);
         }
         self.until("every replica reports the loss", |cluster| {
+            cluster.world.give_up_if_missing(partition());
             (0..3).all(|at| {
                 cluster.world.reader_at(at, partition()).is_some_and(|it| !it.losses().current.is_empty())
             })

@@ -28,7 +28,9 @@ fn report(replica: u64, condition: Condition, last: (u64, u64), next_offset: i64
         next_offset: Offset(next_offset),
         missing_offsets: 0,
         missing_entries: 0,
-        final_repair: crate::FinalRepair::Unneeded,
+        has_damage: false,
+        is_held: false,
+        is_end_certain: false,
         voters: Voters { voters: vec![5, 6, 7], ..Voters::default() },
     }
 }
@@ -250,4 +252,33 @@ fn a_controller_that_knows_no_term_continues_above_the_previous_recovery() {
 
     let (_, second) = plan(&control, &evidence(Vec::new(), &[2])).unwrap();
     assert_eq!(second.term, Term(20_070));
+}
+
+#[test]
+fn damaged_logs_are_held_before_the_command_and_kept_after_it() {
+    let (mut control, id) = with_topic();
+    control.catalog.apply(Command::UseLevel(crate::LEVEL));
+    let damaged = |replica, last, is_held, is_end_certain| ReplicaReport {
+        has_damage: true,
+        is_held,
+        is_end_certain,
+        ..report(replica, Condition::Damaged, (6, last), last as i64)
+    };
+    let with = |first, second| evidence(vec![first, second], &[1, 4]);
+
+    let (waiting, _) =
+        plan(&control, &with(damaged(5, 30, true, true), damaged(6, 20, false, true))).unwrap();
+    assert_eq!(waiting.waits_for, Some(NodeId(3)));
+
+    // One certain end is no majority, so the stopped broker may have later records.
+    let (skipping, _) =
+        plan(&control, &with(damaged(5, 30, true, true), damaged(6, 20, true, false))).unwrap();
+    assert_eq!(skipping.resume_at, Offset(1_000_030));
+
+    let (recovery, spec) =
+        plan(&control, &with(damaged(5, 30, true, true), damaged(6, 20, true, true))).unwrap();
+    assert_eq!((recovery.waits_for, recovery.resume_at), (None, Offset(30)));
+    control.catalog.apply(Command::Recover(spec));
+    let placement = control.catalog.placement(id).unwrap();
+    assert_eq!((placement.wanted(), &placement.cancelled), (&seats(&[(2, 8)])[..], &seats(&[(3, 9)])));
 }
