@@ -119,6 +119,19 @@ impl Reader {
         self.shared().missing()
     }
 
+    /// The offsets that this log does not lack, as far as it knows. They include the trimmed and the uploaded ones.
+    pub fn readable(&self) -> Vec<OffsetRange> {
+        let (mut lacking, others) = self.replaced();
+        lacking.add(&others);
+        self.shared().clean.layout().pieces.iter().for_each(|piece| lacking.heal(piece.first, piece.next));
+        lacking.add(&Damage::of(&[self.damage(), self.missing_offsets()].concat()));
+        lacking.mark(OffsetRange { first: self.written_end(), last: Offset(i64::MAX - 1) });
+        lacking.heal(Offset(0), self.log_start().max(self.head().unwrap_or_default().link.end));
+
+        let all = OffsetRange { first: Offset(0), last: Offset(i64::MAX - 1) };
+        Damage::of(&[all]).without(&lacking).ranges().to_vec()
+    }
+
     /// The known damage, except what an operator has accepted. A sole voter keeps its damaged file.
     pub fn unaccepted_damage(&self) -> Vec<OffsetRange> {
         let mut damaged = Damage::of(&self.damage());

@@ -96,6 +96,8 @@ pub enum Request {
     RaiseSchemaIdFloor(i32),
     /// Activates a format level.
     UseLevel(u32),
+    /// Activates a format level, although these brokers may not support it.
+    UseLevelWithout(u32, Vec<NodeId>),
     /// Activates [`FLOOR_LEVEL`](crate::FLOOR_LEVEL), without the brokers that do not support it.
     RaiseFloor,
 }
@@ -124,6 +126,7 @@ impl Request {
             | Request::Drain { .. }
             | Request::RemoveNode { .. }
             | Request::UseLevel(_)
+            | Request::UseLevelWithout(..)
             | Request::RaiseFloor => false,
         }
     }

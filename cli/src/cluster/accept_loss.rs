@@ -3,11 +3,12 @@
 use caudal_client::administration::cluster::{HiddenTransaction, PartitionLosses};
 use serde::Serialize;
 
-use super::lost_offsets;
 use super::recover::{RangeDocument, show_ranges};
 use super::topic_partition::{TopicPartition, numbers};
+use super::{lost_offsets, recovery_wait};
 use crate::confirm::confirm;
 use crate::context::Context;
+use crate::counted::counted;
 use crate::failure::{Code, Failure};
 use crate::table::Table;
 
@@ -17,7 +18,10 @@ const EXAMPLES: &str = "Examples:
 
 const EFFECT: &str = "consumers, queues and backups skip these offsets, and brokers delete any copies that they have set aside";
 
-/// Accept the loss of records that no replica has, so that consumers and backups continue after them; no replica is discarded
+const REPLACEMENT: &str =
+    "writes pause, and all replicas are copied again from one broker, which is the only voter until then";
+
+/// Accept the loss of records that no replica has, so that consumers and backups continue after them
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -42,6 +46,7 @@ struct Document<'a> {
     repairing: Vec<RangeDocument>,
     silent_nodes: &'a [i32],
     hidden_transactions: Vec<TransactionDocument>,
+    replaces_replicas: bool,
 }
 
 #[derive(Serialize)]
@@ -77,33 +82,48 @@ pub(super) fn show_hidden(transaction: &HiddenTransaction) -> String {
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let TopicPartition { topic, partition } = &args.place;
     let admin = context.connect().await?.admin();
-    let losses = admin.partition_losses(topic, *partition).await?;
+    let mut losses = admin.partition_losses(topic, *partition).await?;
 
-    let accepts = !args.dry_run && !losses.lost.is_empty();
-    if accepts {
-        if !args.yes {
-            // The offsets are part of the question, because `--quiet` hides notes.
-            let mut question =
-                format!("accept the loss of {} of {topic}:{partition}", show_ranges(&losses.lost));
-            match losses.hidden_transactions.len() {
-                0 => {}
-                1 => question += " and hide 1 transaction",
-                count => question += &format!(" and hide {count} transactions"),
-            }
-            context.note(&format!("effect: {}", effect(&losses)));
-            for transaction in &losses.hidden_transactions {
-                context.note(&format!("hidden: {}", show_hidden(transaction)));
-            }
-            confirm(&question, false)?;
-        }
-        admin.accept_loss(&losses).await?;
+    let has_work = !losses.lost.is_empty() || losses.replaces_replicas;
+    if !has_work || args.dry_run {
+        show(context, &losses, args.dry_run)?;
+        return if has_work { Ok(()) } else { check_nothing_is_lost(&losses) };
+    }
+    if !args.yes {
+        ask(context, &losses)?;
     }
 
-    show(context, &losses, args.dry_run)?;
-    if accepts && !context.json {
-        context.note(&format!("accepted the loss in {topic}:{partition}"));
+    let accepted = recovery_wait::repeat(context, || admin.accept_loss_and_list(&losses)).await?;
+    if losses.replaces_replicas && accepted != losses.lost {
+        context.note(&format!("the recovery has restored some or all of {}", show_ranges(&losses.lost)));
+        losses.hidden_transactions.retain(|_| !accepted.is_empty());
+        losses.lost = accepted;
     }
-    if losses.lost.is_empty() { check_nothing_is_lost(&losses) } else { Ok(()) }
+
+    show(context, &losses, false)?;
+    if !context.json {
+        let outcome = if losses.lost.is_empty() { "no further record is lost" } else { "accepted the loss" };
+        context.note(&format!("{outcome} in {topic}:{partition}"));
+    }
+    Ok(())
+}
+
+fn ask(context: &Context, losses: &PartitionLosses) -> Result<(), Failure> {
+    // The effects are part of the question, because `--quiet` hides notes.
+    let mut actions = Vec::new();
+    if !losses.lost.is_empty() {
+        let ranges = show_ranges(&losses.lost);
+        actions.push(format!("accept the loss of {ranges} of {}:{}", losses.topic, losses.partition));
+    }
+    if !losses.hidden_transactions.is_empty() {
+        actions.push(format!("hide {}", counted(losses.hidden_transactions.len() as u64, "transaction")));
+    }
+    if losses.replaces_replicas {
+        actions.push(format!("replace the replicas of {}:{}", losses.topic, losses.partition));
+    }
+
+    effects(losses).iter().for_each(|[name, text]| context.note(&format!("{name}: {text}")));
+    confirm(&actions.join(" and "), false)
 }
 
 /// An empty list is a success only if every replica has responded, and none is damaged.
@@ -121,8 +141,13 @@ fn check_nothing_is_lost(losses: &PartitionLosses) -> Result<(), Failure> {
     Ok(())
 }
 
-fn effect(losses: &PartitionLosses) -> &'static str {
-    if losses.compacted { lost_offsets::EFFECT } else { EFFECT }
+/// What an acceptance does, one line each.
+fn effects(losses: &PartitionLosses) -> Vec<[String; 2]> {
+    let effect = if losses.compacted { lost_offsets::EFFECT } else { EFFECT };
+    let mut lines = Vec::from_iter((!losses.lost.is_empty()).then(|| ["effect", effect].map(str::to_owned)));
+    lines.extend(losses.hidden_transactions.iter().map(|it| ["hidden".to_owned(), show_hidden(it)]));
+    lines.extend(losses.replaces_replicas.then(|| ["replicas", REPLACEMENT].map(str::to_owned)));
+    lines
 }
 
 fn show(context: &Context, losses: &PartitionLosses, dry_run: bool) -> Result<(), Failure> {
@@ -137,19 +162,18 @@ fn show(context: &Context, losses: &PartitionLosses, dry_run: bool) -> Result<()
             repairing: documents(&losses.repairing),
             silent_nodes: &losses.silent_nodes,
             hidden_transactions: losses.hidden_transactions.iter().map(Into::into).collect(),
+            replaces_replicas: losses.replaces_replicas,
         });
     }
 
     let mut table = Table::facts();
-    if losses.lost.is_empty() {
-        table.row(["lost".to_owned(), "nothing to accept".to_owned()]);
-    } else {
-        table.row(["lost".to_owned(), show_ranges(&losses.lost)]);
-        table.row(["effect".to_owned(), effect(losses).to_owned()]);
-        for transaction in &losses.hidden_transactions {
-            table.row(["hidden".to_owned(), show_hidden(transaction)]);
-        }
-    }
+    let lost = match (losses.lost.is_empty(), losses.replaces_replicas) {
+        (false, _) => show_ranges(&losses.lost),
+        (true, true) => "no further records".to_owned(),
+        (true, false) => "nothing to accept".to_owned(),
+    };
+    table.row(["lost".to_owned(), lost]);
+    effects(losses).into_iter().for_each(|line| table.row(line));
     for (name, ranges) in [("accepted before", &losses.accepted), ("being repaired", &losses.repairing)] {
         if !ranges.is_empty() {
             table.row([name.to_owned(), show_ranges(ranges)]);

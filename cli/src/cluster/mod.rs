@@ -15,6 +15,7 @@ mod pin;
 mod rebalance;
 mod recover;
 mod recover_all;
+mod recovery_wait;
 mod remote_conflict;
 mod remove;
 mod scrub;

@@ -5,6 +5,7 @@ use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::{Recovery, ReplicaCondition, ReplicaRemains};
 use serde::Serialize;
 
+use super::recovery_wait::{self, Epochs};
 use super::topic_partition::{TopicPartition, numbers};
 use super::{lost_offsets, recover_all, remote_conflict};
 use crate::confirm::confirm;
@@ -21,14 +22,14 @@ const EXAMPLES: &str = "Examples:
 /// The internal topic that stores consumer groups and transactions.
 pub(crate) const GROUPS_TOPIC: &str = "__groups";
 
-/// Force a partition back online after it has lost a majority of its replicas, or every copy of compacted records, or continue one whose remote storage is ahead of it; this can lose data
+/// Force a partition back online after it has lost a majority of its replicas, or every reachable copy of some records, or continue one whose remote storage is ahead of it; this can lose data
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The partition
     #[arg(value_name = "TOPIC:P", required_unless_present = "all")]
     place: Option<TopicPartition>,
-    /// Recover every partition that has lost its quorum, including those of consumer groups
+    /// Recover every partition that has lost its quorum or every reachable copy of some records, including those of consumer groups
     #[arg(long, conflicts_with = "place")]
     all: bool,
     /// With --all: the brokers that will not return, unless they are already being removed
@@ -116,9 +117,11 @@ fn facts(recovery: &Recovery) -> Vec<(&'static str, String)> {
     let lost = match known_end > lost_from {
         _ if recovery.replica_id.is_none() => "all records".to_owned(),
         true => format!("offsets {lost_from} to {}, and possibly later ones", known_end - 1),
+        false if resume_at == lost_from => "no known records at the end of the log".to_owned(),
         false => format!("no known records; possibly some from offset {lost_from} onwards"),
     };
-    let goes_on = format!("at offset {resume_at}, with replicas on nodes {}", numbers(to));
+    let gap = if resume_at == lost_from { " (no offsets are skipped)" } else { "" };
+    let goes_on = format!("at offset {resume_at}{gap}, with replicas on nodes {}", numbers(to));
     let damage = damage(*node_id, damaged).map(|text| ("damaged", text));
     let facts = [Some(("kept", stays)), damage, Some(("lost", lost)), Some(("resumes", goes_on))];
     facts.into_iter().flatten().collect()
@@ -153,7 +156,7 @@ fn remains(remains: &ReplicaRemains) -> String {
             counted(remains.missing_entries, "entry")
         ),
         (ReplicaCondition::Damaged, Some(end)) => {
-            format!("damaged, up to offset {end}; it cannot vote without the other replicas")
+            format!("damaged, up to offset {end}")
         }
         (ReplicaCondition::LostLog, _) => "its log is missing".to_owned(),
         (ReplicaCondition::Closed, _) => {
@@ -186,28 +189,37 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         recovery => recovery?,
     };
     crate::remote::note_tiered(context, &admin, [topic.as_str()].into()).await;
-    if !args.dry_run {
-        if !args.yes {
-            lines(place, &recovery).for_each(|[name, text]| context.note(&format!("{name}: {text}")));
-        }
-        confirm(
-            &format!("recover {topic}:{partition} and accept the data loss"),
-            args.yes && args.accept_loss,
-        )?;
-        let damaged = recovery.damaged;
-        recovery = admin.recover_partition(topic, *partition, RunMode::Apply).await?;
-        recovery.damaged = damaged;
+    if args.dry_run {
+        return show(context, place, true, &recovery);
     }
+
+    if !args.yes {
+        lines(place, &recovery).for_each(|[name, text]| context.note(&format!("{name}: {text}")));
+    }
+    confirm(&format!("recover {topic}:{partition} and accept the data loss"), args.yes && args.accept_loss)?;
+
+    let before = Epochs::read(&admin).await?;
+    let damaged = recovery.damaged;
+    recovery =
+        recovery_wait::repeat(context, || admin.recover_partition(topic, *partition, RunMode::Apply)).await?;
+    recovery.damaged = damaged;
+
+    show(context, place, false, &recovery)?;
+    recovery_wait::finish(context, &admin, &before, &[(place.clone(), recovery)]).await
+}
+
+fn show(
+    context: &Context,
+    place: &TopicPartition,
+    dry_run: bool,
+    recovery: &Recovery,
+) -> Result<(), Failure> {
     if context.json {
-        return context.print_json(&document(place.clone(), args.dry_run, recovery));
+        return context.print_json(&document(place.clone(), dry_run, recovery.clone()));
     }
     let mut table = Table::facts();
-    lines(place, &recovery).for_each(|line| table.row(line));
-    context.print_table(&table)?;
-    if !args.dry_run {
-        context.note("recovered; see caudal cluster move-status for the progress of the new replicas");
-    }
-    Ok(())
+    lines(place, recovery).for_each(|line| table.row(line));
+    context.print_table(&table)
 }
 
 /// The state of each replica, and then the facts.
@@ -271,6 +283,13 @@ mod tests {
         );
         assert_eq!(said(recovery(Some(7), (0, 0, 3)))[0], "no records; the log of node 2 is empty");
         assert_eq!(said(recovery(None, (9, 0, 0)))[..2], ["no records; no replica has a log", "all records"]);
+    }
+
+    #[test]
+    fn a_recovery_that_keeps_the_end_suggests_no_later_loss() {
+        let facts = facts(&recovery(Some(7), (10, 1000, 1000)));
+        assert_eq!(facts[1].1, "no known records at the end of the log");
+        assert_eq!(facts[2].1, "at offset 1000 (no offsets are skipped), with replicas on nodes 2,1,3");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! `caudal cluster recover --all`.
 
+use std::collections::BTreeSet;
+
 use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::{Recovery, ReplicaCondition};
 use caudal_client::administration::topics::PartitionScope;
@@ -7,6 +9,7 @@ use caudal_client::{Admin, Error, Reason};
 use serde::Serialize;
 
 use super::recover::{Args, Document, document, facts_of};
+use super::recovery_wait::{self, Epochs};
 use super::topic_partition::TopicPartition;
 use crate::confirm::confirm;
 use crate::context::Context;
@@ -46,9 +49,11 @@ pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result
     }
     let count = counted(planned.len() as u64, "partition");
     confirm(&format!("recover {count} and accept the data loss"), args.yes)?;
+
+    let before = Epochs::read(admin).await?;
     let mut recovered = Vec::new();
     for (place, plan) in planned {
-        match recover(admin, &place).await {
+        match recovery_wait::repeat(context, || recover(admin, &place)).await {
             Ok(mut recovery) => {
                 recovery.damaged = plan.damaged;
                 recovered.push((place, recovery));
@@ -62,9 +67,8 @@ pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result
             }
         }
     }
-    show(context, recovered, false)?;
-    context.note("recovered; see caudal cluster health for the progress of the new replicas");
-    Ok(())
+    show(context, recovered.clone(), false)?;
+    recovery_wait::finish(context, admin, &before, &recovered).await
 }
 
 /// Recovery deletes the replicas of an unreachable broker when it returns, so each one must have been declared lost.
@@ -75,6 +79,16 @@ async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
     let mut planned = Vec::new();
     // The list shows the last known leader, even if it is gone, so the controller is asked about every partition.
     let states = admin.partition_states(PartitionScope::All).await?;
+
+    // A broker that has been removed may still be listed with its replicas.
+    let holders = states.iter().flat_map(|state| &state.replicas).map(|replica| replica.node_id);
+    let known: BTreeSet<i32> = nodes.iter().map(|node| node.node_id).chain(holders).collect();
+    if let Some(node) = lost.iter().find(|node| !known.contains(node)) {
+        return Err(Failure::refused(format!(
+            "node {node} in --lost does not exist: see `caudal cluster nodes`"
+        )));
+    }
+
     for state in states.into_iter().filter(|state| state.topic != CONTROL_TOPIC) {
         // A single broker's list is exact, and its controller hears nothing from healthy partitions.
         let is_healthy = state.leader_node.is_some() && state.closed.is_empty();

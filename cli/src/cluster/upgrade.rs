@@ -4,6 +4,7 @@ use caudal_client::administration::RunMode;
 use caudal_client::administration::cluster::FormatLevel;
 use serde::Serialize;
 
+use super::topic_partition::numbers;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -11,12 +12,16 @@ use crate::table::Table;
 
 const EXAMPLES: &str = "Examples:
   caudal cluster upgrade --dry-run
-  caudal cluster upgrade --yes";
+  caudal cluster upgrade --yes
+  caudal cluster upgrade --without 3";
 
 /// Activate the newest format level after all brokers have been upgraded; this rules out a downgrade
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
+    /// Leave out these brokers, which must be down; they can then return only with this release
+    #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
+    without: Vec<i32>,
     /// Only check that every broker supports the level
     #[arg(long)]
     dry_run: bool,
@@ -32,16 +37,23 @@ struct Document {
     dry_run: bool,
 }
 
-pub(super) async fn run(context: &Context, Args { dry_run, yes }: Args) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, Args { without, dry_run, yes }: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let FormatLevel { active, supported, .. } = admin.upgrade_cluster(RunMode::ValidateOnly).await?;
+    let FormatLevel { active, supported, .. } =
+        admin.upgrade_cluster_without(&without, RunMode::ValidateOnly).await?;
     let outcome = if active == supported {
         format!("format level {active} is already active")
     } else if dry_run {
         format!("would raise the format level from {active} to {supported}")
     } else {
-        confirm(&format!("activate format level {supported}, after which no broker can be downgraded"), yes)?;
-        admin.upgrade_cluster(RunMode::Apply).await?;
+        let mut question =
+            format!("activate format level {supported}, after which no broker can be downgraded");
+        if !without.is_empty() {
+            question += &format!(", and nodes {} can return only with this release", numbers(&without));
+        }
+        confirm(&question, yes)?;
+
+        admin.upgrade_cluster_without(&without, RunMode::Apply).await?;
         format!("raised the format level from {active} to {supported}")
     };
     if context.json {

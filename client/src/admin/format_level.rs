@@ -22,8 +22,21 @@ impl Admin {
     /// # Errors
     /// `Unsupported` while a broker runs an older release; or the call failed.
     pub async fn upgrade_cluster(&self, mode: impl Into<RunMode>) -> Result<FormatLevel, Error> {
+        self.upgrade_cluster_without(&[], mode).await
+    }
+
+    /// Like [`Admin::upgrade_cluster`], but leaves out these brokers, which must be down. They can then return only with a
+    /// release that supports the level.
+    ///
+    /// # Errors
+    /// `Invalid` if one of them is up or does not exist; otherwise as for [`Admin::upgrade_cluster`].
+    pub async fn upgrade_cluster_without(
+        &self,
+        nodes: &[i32],
+        mode: impl Into<RunMode>,
+    ) -> Result<FormatLevel, Error> {
         let validate_only = mode.into() == RunMode::ValidateOnly;
-        let request = wire::UpgradeClusterRequest { validate_only };
+        let request = wire::UpgradeClusterRequest { validate_only, without_node_ids: nodes.to_vec() };
         let response = self.client().call(methods::UPGRADE_CLUSTER, request).await?;
         Ok(FormatLevel { active: response.previous_format_level, supported: response.format_level })
     }

@@ -31,6 +31,10 @@ pub struct PartitionLosses {
     /// The transactions that an acceptance hides from readers of committed records, by first offset. Brokers of release 0.8.0
     /// list none.
     pub hidden_transactions: Vec<HiddenTransaction>,
+    /// Whether every replica lacks an entry, so that an acceptance first recovers the partition: all replicas are copied again
+    /// from one broker, which is the only voter until then. That may restore some of `lost`, which is empty if no record is
+    /// affected.
+    pub replaces_replicas: bool,
 }
 
 /// The part of a transaction in one partition, of which a batch or the marker may be lost.
@@ -54,7 +58,8 @@ impl Admin {
     /// `NotFound`; `Invalid` if no replica responds, or if the partition is compacted and a
     /// broker that may have the records is down.
     pub async fn partition_losses(&self, topic: &str, partition: i32) -> Result<PartitionLosses, Error> {
-        let request = wire::DescribeLossesRequest { topic: topic.to_owned(), partition, own: false };
+        let request =
+            wire::DescribeLossesRequest { topic: topic.to_owned(), partition, ..Default::default() };
         let response = self.client().call(methods::DESCRIBE_LOSSES, request).await?;
         Ok(PartitionLosses {
             topic: topic.to_owned(),
@@ -66,19 +71,36 @@ impl Admin {
             compacted: response.compacted,
             silent_nodes: response.silent_node_ids,
             hidden_transactions: hidden(&response.transactions),
+            replaces_replicas: response.replaces_replicas,
         })
     }
 
     /// Accepts the loss of the offsets in [`PartitionLosses::lost`], and of no others. Kafka consumers, queues and backups then
-    /// continue after them, while this SDK's consumers still get `Damaged` with the range. No replica is discarded. Readers of
+    /// continue after them, while this SDK's consumers still get `Damaged` with the range. Readers of
     /// committed records skip all of each transaction in [`PartitionLosses::hidden_transactions`], and get the others in full.
     ///
     /// In a compacted partition the offsets become an ordinary gap, as with [`Admin::skip_lost_offsets`].
     ///
     /// # Errors
-    /// `NotFound` if the topic has been deleted or recreated; `Invalid` if some of the offsets are not lost, or if a compacted
-    /// partition has lost further ones; `Denied`; or there is no controller.
+    /// `NotFound` if the topic has been deleted or recreated; `Invalid` if the losses have changed, so that they must be listed
+    /// again; `Busy` if the recovery for [`PartitionLosses::replaces_replicas`] outlasts the request timeout: call again with the
+    /// same losses; `Denied`; or there is no controller.
     pub async fn accept_loss(&self, losses: &PartitionLosses) -> Result<(), Error> {
+        self.accept_loss_and_list(losses).await.map(drop)
+    }
+
+    /// Like [`Admin::accept_loss`], and returns the accepted offsets, which lack those that a recovery has restored. Brokers of
+    /// release 0.8.0 return none.
+    ///
+    /// # Errors
+    /// As for [`Admin::accept_loss`].
+    pub async fn accept_loss_and_list(&self, losses: &PartitionLosses) -> Result<Vec<(i64, i64)>, Error> {
+        let transaction = |it: &HiddenTransaction| wire::AffectedTransaction {
+            producer_id: it.producer_id,
+            first_offset: it.first_offset,
+            last_offset: it.last_offset,
+            ..Default::default()
+        };
         let range =
             |&(first_offset, last_offset): &(i64, i64)| wire::OffsetRange { first_offset, last_offset };
         let request = wire::AcceptLossRequest {
@@ -86,8 +108,12 @@ impl Admin {
             partition: losses.partition,
             topic_id: Bytes::copy_from_slice(losses.topic_id.as_bytes()),
             ranges: losses.lost.iter().map(range).collect(),
+            effects: Some(wire::LossEffects {
+                replaces_replicas: losses.replaces_replicas,
+                hidden: losses.hidden_transactions.iter().map(transaction).collect(),
+            }),
         };
-        self.client().call(methods::ACCEPT_LOSS, request).await.map(drop)
+        Ok(pairs(&self.client().call(methods::ACCEPT_LOSS, request).await?.accepted))
     }
 }
 

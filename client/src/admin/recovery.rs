@@ -20,7 +20,7 @@ pub struct Recovery {
     pub lost_from: i64,
     /// The offset after the last record that is known to have existed.
     pub known_end: i64,
-    /// The offset of the first new record.
+    /// The offset of the first new record. It equals `lost_from` if no offsets are skipped.
     pub resume_at: i64,
     /// The state of the replicas on which this decision is based.
     pub replicas: Vec<ReplicaRemains>,
@@ -71,11 +71,13 @@ impl Admin {
     /// Lets a partition that has no intact majority of replicas continue from the best one that is left. What other replicas
     /// had beyond that is lost permanently. With [`RunMode::ValidateOnly`], only returns what would happen.
     ///
-    /// A damaged replica first fetches what the other running ones have. If that outlasts the request timeout, call again.
+    /// It also recovers a partition whose leader has damaged entries that no running replica can send. If the log that is kept is
+    /// damaged, the partition has a leader again only after that log has been completed from the other running replicas.
     ///
     /// # Errors
-    /// `NotFound`; `Invalid` if a majority is intact; `Busy` while the replica is fetching; the reason `PartitionClosed`, once, if
-    /// it cannot: the next call gives up those records too; `UnknownOutcome` if the broker was lost during the call.
+    /// `NotFound`; `Invalid` if a majority is intact; `Busy` until the replicas have stopped, and while an earlier recovery
+    /// completes its log; the reason `PartitionClosed` if giving up damaged entries needs a newer format level;
+    /// `UnknownOutcome` if the broker was lost during the call.
     pub async fn recover_partition(
         &self,
         topic: &str,

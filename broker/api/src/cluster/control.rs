@@ -120,6 +120,9 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
         }
         (Request::Balancer(request), Reply::Done(Ok(()))) => super::balancer::audit_text(request),
         (Request::UseLevel(level), Reply::Done(Ok(()))) => vec![format!("activated format level {level}")],
+        (Request::UseLevelWithout(level, nodes), Reply::Done(Ok(()))) => {
+            nodes.iter().map(|node| format!("activated format level {level} without node {node}")).collect()
+        }
         (Request::Access(change), Reply::Access(Ok(_))) => match &**change {
             AccessChange::CreateUser { name, change, .. } => {
                 vec![format!("created user {name:?}: {}", of_user(change))]

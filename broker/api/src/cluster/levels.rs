@@ -1,19 +1,19 @@
 //! `UpgradeCluster`, which alone activates a format level above the floor.
 
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{LEVEL, Request};
 use caudal_proto::{methods, v1};
 
 use super::{control, moves};
 use crate::RequestContext;
-use crate::errors::Failed;
+use crate::errors::{Failed, invalid};
 
 impl RequestContext {
     /// Activates the newest format level of this release, and waits until the live brokers use it.
     ///
     /// # Errors
-    /// A broker runs an older release or does not respond, or there is no controller.
+    /// A broker runs an older release or does not respond, one that is left out is up, or there is no controller.
     pub async fn upgrade_cluster(
         &self,
         request: v1::UpgradeClusterRequest,
@@ -25,9 +25,17 @@ impl RequestContext {
         }
         let previous_format_level = self.views.catalog().level_in_use();
         if previous_format_level < LEVEL {
-            self.confirm_releases().await?;
+            let without: Vec<NodeId> = request.without_node_ids.iter().copied().map(NodeId).collect();
+            without.iter().try_for_each(|node| self.check_down(*node))?;
+            self.confirm_releases(&without).await?;
+
             if !request.validate_only {
-                moves::decide(self, Request::UseLevel(LEVEL)).await?;
+                let activation = if without.is_empty() {
+                    Request::UseLevel(LEVEL)
+                } else {
+                    Request::UseLevelWithout(LEVEL, without)
+                };
+                moves::decide(self, activation).await?;
                 tracing::warn!(
                     "the cluster now uses format level {LEVEL}, and cannot be rolled back to a release without it"
                 );
@@ -37,16 +45,37 @@ impl RequestContext {
         Ok(v1::UpgradeClusterResponse { previous_format_level, format_level: LEVEL })
     }
 
+    /// A running broker of an older release would exit at the activation.
+    fn check_down(&self, node: NodeId) -> Result<(), Refusal> {
+        if self.views.catalog().member(node).is_none() {
+            return Err(invalid(
+                "without",
+                format!("node {node} does not exist: see `caudal cluster nodes`"),
+            ));
+        }
+        if self.is_up(node) {
+            return Err(invalid(
+                "without",
+                format!("node {node} is up: only a broker that is down can be left out"),
+            ));
+        }
+        Ok(())
+    }
+
     /// Asks every broker, because the catalog learns of a downgrade only after the broker has started.
-    async fn confirm_releases(&self) -> Result<(), Refusal> {
+    async fn confirm_releases(&self, without: &[NodeId]) -> Result<(), Refusal> {
         let request = v1::DescribeClusterRequest {};
-        for (node, response) in self.query_others(methods::DESCRIBE_CLUSTER, &request, |_| true).await {
+        let responses =
+            self.query_others(methods::DESCRIBE_CLUSTER, &request, |it| !without.contains(&it.id));
+        for (node, response) in responses.await {
+            let left_out: Vec<String> = without.iter().chain([&node]).map(NodeId::to_string).collect();
             let unknown = |failed| Refusal::InvalidArgument {
                 field: format!("node {node}"),
                 why: format!(
-                    "cannot confirm its release, because {}: try again when it runs, or remove it with \
-                     `caudal cluster remove {node}` if it will not return",
-                    self.why_missing(node, &failed)
+                    "cannot confirm its release, because {}: try again when it runs, or leave it out with \
+                     `caudal cluster upgrade --without {}`, after which it can return only with this release",
+                    self.why_missing(node, &failed),
+                    left_out.join(",")
                 ),
             };
             let response = response.map_err(unknown)?;

@@ -1,6 +1,9 @@
 //! `DescribeLosses` and `AcceptLoss`, on any broker. They need no leader, unless the partition is compacted.
+//!
+//! If every replica lacks an entry, an acceptance first recovers the partition, whose new leader writes the loss entries (ADR 101).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
@@ -8,10 +11,11 @@ use caudal_broker_log::{Acceptance, Losses, OffsetRange};
 use caudal_broker_state::{Topic, accepted_losses};
 use caudal_proto::{methods, v1};
 use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
 
 use super::lost_transactions;
 use crate::errors::{Failed, check_count, invalid};
-use crate::limits::{ITEMS_PER_REQUEST_MAX, LOSSES_QUERY_MS};
+use crate::limits::{ITEMS_PER_REQUEST_MAX, LOSS_RECOVERY_CHECK_MS, LOSS_RECOVERY_WAIT_MS, LOSSES_QUERY_MS};
 use crate::topics::locate;
 use crate::{Boxed, RequestContext};
 
@@ -31,16 +35,19 @@ impl RequestContext {
             self.on_cluster()?;
             let (topic, id) = self.named_partition(&request.topic, request.partition)?;
             if request.own {
-                return Ok(here(self, &topic, id).await.ok_or(Refusal::LeaderNotReady)?);
+                check_ranges("missing", &request.missing)?;
+                return Ok(here(self, &topic, id, from_wire(&request.missing))
+                    .await
+                    .ok_or(Refusal::LeaderNotReady)?);
             }
             everywhere(self, &topic, id).await
         })
     }
 
-    /// Accepts the loss of exactly the offsets in the request.
+    /// Accepts the loss of the offsets in the request, except those that a recovery restores.
     ///
     /// # Errors
-    /// The topic was recreated, some of the offsets are not lost, or there is no controller.
+    /// The topic was recreated, the losses have changed, a recovery has not finished yet, or there is no controller.
     pub fn accept_loss(
         &self,
         request: v1::AcceptLossRequest,
@@ -49,15 +56,18 @@ impl RequestContext {
             self.on_cluster()?;
             let (topic, id) = self.named_partition(&request.topic, request.partition)?;
             let mut ranges = checked_ranges(&request, &topic)?;
-            let found = everywhere(self, &topic, id).await?;
+            let (found, is_recovered) = after_recovery(self, &request, &ranges).await?;
             let lost = from_wire(&found.lost);
 
+            if found.compacted || is_recovered {
+                check_all_confirmed(&lost, &ranges)?;
+            }
+            if let Some(effects) = &request.effects {
+                lost_transactions::check_confirmed(&found.transactions, &effects.hidden)?;
+            }
             if found.compacted {
-                if let Some(range) = lost.iter().find(|range| !covers(&ranges, range)) {
-                    return Err(outdated(range, "are lost too").into());
-                }
                 self.skip_lost_offsets(skip_request(&topic, id, false)).await?;
-                return Ok(v1::AcceptLossResponse {});
+                return Ok(v1::AcceptLossResponse { accepted: found.lost });
             }
 
             // Retention may have deleted some of them since they were shown.
@@ -68,16 +78,18 @@ impl RequestContext {
             }
 
             // Otherwise the acceptance would cover a later loss of these offsets.
-            let known = OffsetRange::merge(&[lost, from_wire(&found.accepted)].concat());
-            if let Some(range) = ranges.iter().find(|range| !covers(&known, range)) {
-                return Err(outdated(range, "are not all lost").into());
+            let intact = OffsetRange::subtract(&ranges, &[lost, from_wire(&found.accepted)].concat());
+            if let Some(range) = intact.first().filter(|_| !is_recovered) {
+                return Err(outdated(range, "are not lost").into());
             }
 
+            let ranges = OffsetRange::subtract(&ranges, &intact);
+            let accepted = to_wire(&ranges);
             if !ranges.is_empty() {
                 let decisions = lost_transactions::from_wire(&found.transactions).into();
                 record(self, &topic, id, Acceptance { ranges, decisions }, log_start).await?;
             }
-            Ok(v1::AcceptLossResponse {})
+            Ok(v1::AcceptLossResponse { accepted })
         })
     }
 
@@ -89,20 +101,139 @@ impl RequestContext {
     }
 }
 
+/// The losses once the partition has been recovered, if it needs that, and whether it did.
+async fn after_recovery(
+    context: &RequestContext,
+    request: &v1::AcceptLossRequest,
+    confirmed: &[OffsetRange],
+) -> Result<(v1::DescribeLossesResponse, bool), Failed> {
+    let deadline = Instant::now() + Duration::from_millis(LOSS_RECOVERY_WAIT_MS);
+    let mut is_recovering = request.effects.as_ref().is_some_and(|effects| effects.replaces_replicas);
+    loop {
+        // The recovery changes the placement.
+        let (topic, id) = context.named_partition(&request.topic, request.partition)?;
+        checked_ranges(request, &topic)?;
+
+        match everywhere(context, &topic, id).await {
+            Ok(found) if found.replaces_replicas => {
+                check_recovery_confirmed(&found, request, confirmed)?;
+                is_recovering = true;
+                recover(context, request, deadline).await?;
+            }
+            Ok(found) => {
+                // A client that sends no effects may be repeating a request whose recovery has begun.
+                let is_damaged = OffsetRange::subtract(confirmed, &from_wire(&found.repairing)) != confirmed;
+                is_recovering |= request.effects.is_none() && is_damaged;
+
+                let decided = from_wire(&[&found.readable[..], &found.lost, &found.accepted].concat());
+                let is_finished = found.has_leader && OffsetRange::subtract(confirmed, &decided).is_empty();
+                if is_finished || !is_recovering {
+                    return Ok((found, is_recovering));
+                }
+                if Instant::now() >= deadline && !found.silent_node_ids.is_empty() {
+                    let partition = format!("{}:{}", topic.name, id.partition);
+                    return Err(Refusal::Unheard { partition, node: NodeId(found.silent_node_ids[0]) }.into());
+                }
+            }
+            // The new replicas are being opened, or the leader of a compacted partition is still asking them.
+            Err(_) if is_recovering => {}
+            Err(failed) => return Err(failed),
+        }
+
+        if Instant::now() >= deadline {
+            let node = topic.partitions[id.partition as usize].all().next().map(|(node, _)| node);
+            let partition = format!("{}:{}", topic.name, id.partition);
+            return Err(Refusal::RecoveryWaits { partition, node: node.unwrap_or_default() }.into());
+        }
+        sleep(Duration::from_millis(LOSS_RECOVERY_CHECK_MS)).await;
+    }
+}
+
+/// Rejects a recovery whose effects the operator has not seen.
+fn check_recovery_confirmed(
+    found: &v1::DescribeLossesResponse,
+    request: &v1::AcceptLossRequest,
+    confirmed: &[OffsetRange],
+) -> Result<(), Refusal> {
+    check_all_confirmed(&from_wire(&found.lost), confirmed)?;
+
+    let Some(effects) = &request.effects else { return Ok(()) };
+    if !effects.replaces_replicas {
+        let why = "the acceptance would now replace the replicas: list the losses again, and accept those";
+        return Err(invalid("effects", why));
+    }
+    lost_transactions::check_confirmed(&found.transactions, &effects.hidden)
+}
+
+fn check_all_confirmed(lost: &[OffsetRange], confirmed: &[OffsetRange]) -> Result<(), Refusal> {
+    OffsetRange::subtract(lost, confirmed)
+        .first()
+        .map_or(Ok(()), |range| Err(outdated(range, "are lost too")))
+}
+
+/// Requests the recovery until the replicas have stopped for it, or the deadline has passed.
+async fn recover(
+    context: &RequestContext,
+    request: &v1::AcceptLossRequest,
+    deadline: Instant,
+) -> Result<(), Failed> {
+    loop {
+        let Err(failed) = try_recovery(context, &request.topic, request.partition).await else {
+            return Ok(());
+        };
+        match failed.error().reason() {
+            // The leader has yet to report its damage, or another request has recovered the partition.
+            v1::Reason::MajorityIntact => return Ok(()),
+            v1::Reason::LeaderNotReady if Instant::now() < deadline => {}
+            _ => return Err(failed),
+        }
+        sleep(Duration::from_millis(LOSS_RECOVERY_CHECK_MS)).await;
+    }
+}
+
+/// Recovers the partition, unless that would give up more than its damaged entries.
+async fn try_recovery(context: &RequestContext, topic: &str, partition: i32) -> Result<(), Failed> {
+    let request = |validate_only| v1::RecoverPartitionRequest {
+        topic: topic.to_owned(),
+        partition,
+        accept_loss: true,
+        validate_only,
+        adopt_remote: false,
+    };
+    let plan = context.recover_partition(request(true)).await?;
+    if plan.known_end > plan.lost_from || plan.replicas.iter().any(|replica| replica.next_offset.is_none()) {
+        let why = format!(
+            "a broker is down, or the end of the log is lost too: start all brokers, or run \
+             `caudal cluster recover {topic}:{partition} --accept-loss`"
+        );
+        return Err(invalid("partition", why).into());
+    }
+    context.recover_partition(request(false)).await.map(drop)
+}
+
 /// What the replica on this broker knows; `None` if there is none, or its log cannot be read.
 async fn here(
     context: &RequestContext,
     topic: &Topic,
     id: PartitionId,
+    missing: Vec<OffsetRange>,
 ) -> Option<v1::DescribeLossesResponse> {
     let view = context.views.partition(id)?;
+    // In this order, so that a leader's losses are complete, and no loss is listed without its transactions.
+    let has_leader = view.state().ready;
     let reader = view.reader()?;
-    // In this order, so that no loss is listed without its transactions.
     let Losses { current, earlier } = reader.losses();
-    let decisions = lost_transactions::search(context, &view, id).await.ok()?;
+    let mut decisions = lost_transactions::search(context, &view, id, missing).await.ok()?;
+
     let log_start = reader.log_start();
     let mut damaged = OffsetRange::subtract(&reader.unaccepted_damage(), &reader.held_back_by(&decisions));
     damaged.retain(|range| range.last >= log_start);
+
+    // A replica that is still being copied would take a finished transaction for an open one.
+    let placement = &topic.partitions[id.partition as usize];
+    if !has_leader && placement.replicas.iter().all(|(node, _)| node.0 != context.node()) {
+        decisions.clear();
+    }
     Some(v1::DescribeLossesResponse {
         topic_id: locate::topic_id(id.topic),
         lost: to_wire(&[current, earlier].concat()),
@@ -112,6 +243,9 @@ async fn here(
         silent_node_ids: Vec::new(),
         log_start: log_start.0,
         transactions: lost_transactions::to_wire(&decisions),
+        replaces_replicas: reader.awaits_recovery(),
+        readable: to_wire(&reader.readable()),
+        has_leader,
     })
 }
 
@@ -122,41 +256,64 @@ async fn everywhere(
     id: PartitionId,
 ) -> Result<v1::DescribeLossesResponse, Failed> {
     let broker = context.as_broker();
-    let (replicas, silent_node_ids) = query_replicas(&broker, topic, id).await;
+    let (mut replicas, silent_node_ids) = query_replicas(&broker, topic, id, &[]).await;
     let Some(log_start) = replicas.iter().map(|replica| replica.log_start).min() else {
         let why = "none of its replicas responds: start their brokers";
         return Err(invalid("partition", why).into());
     };
 
-    let mut lost = Vec::new();
-    let mut repairing = Vec::new();
-    let mut decisions = Vec::new();
-    for replica in &replicas {
-        lost.extend(from_wire(&replica.lost));
-        repairing.extend(from_wire(&replica.repairing));
-        decisions.extend(lost_transactions::from_wire(&replica.transactions));
-    }
-
+    let mut lost = union(&replicas, |replica| &replica.lost);
+    let repairing = union(&replicas, |replica| &replica.repairing);
+    let readable = union(&replicas, |replica| &replica.readable);
     let compacted = replicas.iter().any(|replica| replica.compacted);
-    if compacted {
-        // Only the leader knows whether another replica's clean files have the records.
+    let has_leader = replicas.iter().any(|replica| replica.has_leader);
+    let replaces_replicas = silent_node_ids.is_empty() && replicas.iter().any(|it| it.replaces_replicas);
+
+    if replaces_replicas {
+        let missing = unreadable(&repairing, &replicas);
+        replicas.extend(query_replicas(&broker, topic, id, &missing).await.0);
+        lost.extend(missing);
+    } else if compacted {
+        // Only the leader knows whether another replica's clean files have the records. It may have learned that just now.
         lost = from_wire(&broker.skip_lost_offsets(skip_request(topic, id, true)).await?.skipped);
+        if !lost.is_empty() {
+            replicas.extend(query_replicas(&broker, topic, id, &[]).await.0);
+        }
     }
 
-    let lost = OffsetRange::merge(&lost);
-    repairing.retain(|range| !covers(&lost, range));
+    let decisions: Vec<_> =
+        replicas.iter().flat_map(|it| lost_transactions::from_wire(&it.transactions)).collect();
     let mut accepted = accepted_losses::of(topic, id.partition).ranges;
     accepted.retain(|range| range.last.0 >= log_start && !compacted);
     Ok(v1::DescribeLossesResponse {
         topic_id: locate::topic_id(id.topic),
         lost: to_wire(&lost),
         accepted: to_wire(&accepted),
-        repairing: to_wire(&repairing),
+        repairing: to_wire(&OffsetRange::subtract(&repairing, &lost)),
         compacted,
         silent_node_ids,
         log_start,
         transactions: lost_transactions::to_wire(&decisions),
+        replaces_replicas,
+        readable: to_wire(&readable),
+        has_leader,
     })
+}
+
+/// The offsets that any of the replicas has in a list.
+fn union<'a>(
+    replicas: impl IntoIterator<Item = &'a v1::DescribeLossesResponse>,
+    list: fn(&v1::DescribeLossesResponse) -> &Vec<v1::OffsetRange>,
+) -> Vec<OffsetRange> {
+    OffsetRange::merge(&Vec::from_iter(replicas.into_iter().flat_map(|replica| from_wire(list(replica)))))
+}
+
+/// The offsets among `damaged` that none of the replicas can read.
+pub(super) fn unreadable<'a>(
+    damaged: &[OffsetRange],
+    replicas: impl IntoIterator<Item = &'a v1::DescribeLossesResponse>,
+) -> Vec<OffsetRange> {
+    OffsetRange::subtract(damaged, &union(replicas, |replica| &replica.readable))
 }
 
 /// The responses of the replicas, and the brokers of those that give none.
@@ -164,10 +321,16 @@ pub(super) async fn query_replicas(
     broker: &RequestContext,
     topic: &Topic,
     id: PartitionId,
+    missing: &[OffsetRange],
 ) -> (Vec<v1::DescribeLossesResponse>, Vec<i32>) {
     let placement = &topic.partitions[id.partition as usize];
-    let query =
-        |(node, _)| async move { (node, query_replica(broker, node, &topic.name, id.partition).await) };
+    let request = &v1::DescribeLossesRequest {
+        topic: topic.name.to_string(),
+        partition: id.partition,
+        own: true,
+        missing: to_wire(missing),
+    };
+    let query = |(node, _)| async move { (node, query_replica(broker, node, request.clone()).await) };
     let mut responses = join_all(placement.all().map(query)).await;
     responses.sort_by_key(|(node, _)| *node);
 
@@ -187,10 +350,8 @@ pub(super) async fn query_replicas(
 pub(super) async fn query_replica(
     broker: &RequestContext,
     node: NodeId,
-    topic: &str,
-    partition: i32,
+    request: v1::DescribeLossesRequest,
 ) -> Option<v1::DescribeLossesResponse> {
-    let request = v1::DescribeLossesRequest { topic: topic.to_owned(), partition, own: true };
     if node.0 == broker.node() {
         return broker.describe_losses(request).await.ok();
     }
@@ -250,11 +411,18 @@ fn checked_ranges(request: &v1::AcceptLossRequest, topic: &Topic) -> Result<Vec<
         return Err(Refusal::UnknownTopicId { id: topic_id.to_string() });
     }
 
-    check_count("ranges", request.ranges.len(), ITEMS_PER_REQUEST_MAX)?;
-    if request.ranges.iter().any(|range| range.first_offset < 0 || range.first_offset > range.last_offset) {
-        return Err(invalid("ranges", "a first offset is negative, or above its last offset"));
-    }
+    check_ranges("ranges", &request.ranges)?;
     Ok(OffsetRange::merge(&from_wire(&request.ranges)))
+}
+
+fn check_ranges(field: &'static str, ranges: &[v1::OffsetRange]) -> Result<(), Refusal> {
+    check_count(field, ranges.len(), ITEMS_PER_REQUEST_MAX)?;
+    let is_valid =
+        |it: &v1::OffsetRange| (0..=it.last_offset).contains(&it.first_offset) && it.last_offset < i64::MAX;
+    if !ranges.iter().all(is_valid) {
+        return Err(invalid(field, "an offset is out of range, or a first offset is above its last offset"));
+    }
+    Ok(())
 }
 
 fn outdated(range: &OffsetRange, state: &str) -> Refusal {
@@ -270,11 +438,6 @@ fn skip_request(topic: &Topic, id: PartitionId, validate_only: bool) -> v1::Skip
         accept_loss: true,
         validate_only,
     }
-}
-
-/// `merged` has no ranges that touch.
-fn covers(merged: &[OffsetRange], range: &OffsetRange) -> bool {
-    merged.iter().any(|other| other.first <= range.first && range.last <= other.last)
 }
 
 pub(super) fn from_wire(ranges: &[v1::OffsetRange]) -> Vec<OffsetRange> {

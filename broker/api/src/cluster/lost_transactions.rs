@@ -11,15 +11,19 @@ use super::losses::{annotate, query_replicas};
 use crate::RequestContext;
 use crate::errors::{Failed, invalid};
 
-/// The decisions of the replica on this broker.
+/// The decisions of the replica on this broker, if the offsets in `missing` were lost too.
 pub(super) async fn search(
     context: &RequestContext,
     view: &PartitionView,
     id: PartitionId,
+    missing: Vec<OffsetRange>,
 ) -> Result<Vec<Decision>, Refusal> {
     let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-    let end = view.high_watermark();
-    let found = context.readers.run(move || reader.affected_transactions(id, end)).await;
+    // A quarantined replica has no high watermark. What it finds for `missing` is only shown, and never recorded.
+    let is_preview = view.state().quarantined && !missing.is_empty();
+    let end = if is_preview { reader.written_end() } else { view.high_watermark() };
+
+    let found = context.readers.run(move || reader.affected_transactions_with(id, end, &missing)).await;
     let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
     found.map_err(|error| Refusal::Internal { why: error.to_string() })
 }
@@ -33,7 +37,7 @@ pub(super) async fn separate_intact(
     lost: Vec<OffsetRange>,
 ) -> Result<(Vec<OffsetRange>, Vec<OffsetRange>), Refusal> {
     let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-    let held_back = reader.held_back_by(&search(context, view, id).await?);
+    let held_back = reader.held_back_by(&search(context, view, id, Vec::new()).await?);
     let missing = OffsetRange::subtract(&reader.missing_offsets(), &held_back);
 
     // The leader's list can be a second old, and then still has the batches that an acceptance has just released.
@@ -59,7 +63,7 @@ pub(super) async fn decide(
     lost: &[OffsetRange],
 ) -> Result<(), Failed> {
     let broker = context.as_broker();
-    let (replicas, _) = query_replicas(&broker, topic, id).await;
+    let (replicas, _) = query_replicas(&broker, topic, id, &[]).await;
     let decisions: Vec<Decision> =
         replicas.iter().flat_map(|replica| from_wire(&replica.transactions)).collect();
     if decisions.is_empty() {
@@ -68,6 +72,25 @@ pub(super) async fn decide(
     let log_start = replicas.iter().map(|replica| replica.log_start).min().unwrap_or_default();
     let added = Acceptance { ranges: lost.to_vec(), decisions: decisions.into() };
     annotate(&broker, topic.clone(), id.partition, &added, Offset(log_start)).await
+}
+
+/// Rejects an acceptance that would hide a transaction which the operator has not confirmed.
+pub(super) fn check_confirmed(
+    found: &[v1::AffectedTransaction],
+    confirmed: &[v1::AffectedTransaction],
+) -> Result<(), Refusal> {
+    // Its offsets change if a recovery restores some of its batches, or if it is still open.
+    let is_confirmed = |found: &v1::AffectedTransaction| {
+        let mut own = confirmed.iter().filter(|it| it.producer_id == found.producer_id);
+        own.any(|it| it.first_offset <= found.last_offset && found.first_offset <= it.last_offset)
+    };
+    let Some(other) = found.iter().find(|it| it.hidden && !is_confirmed(it)) else { return Ok(()) };
+
+    let why = format!(
+        "the transaction of producer {} from offset {} would be hidden too: list the losses again, and accept those",
+        other.producer_id, other.first_offset
+    );
+    Err(invalid("effects", why))
 }
 
 pub(super) fn from_wire(transactions: &[v1::AffectedTransaction]) -> Vec<Decision> {

@@ -1,13 +1,14 @@
-//! `RecoverPartition`, on the broker that decides: lets a partition that lost its majority go on with the records that are
-//! left.
+//! `RecoverPartition`, on the broker that decides: lets a partition that lost its majority, or every copy of an entry, go on
+//! with the records that are left.
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{Epoch, OffsetRange};
+use caudal_broker_log::Epoch;
 use caudal_broker_state::{Condition, Recovery, RemoteConflict, Reply, Survivor};
 use caudal_proto::{methods, v1};
+use futures_util::future::join_all;
 
-use super::losses::{from_wire, to_wire};
+use super::losses::{from_wire, query_replica, to_wire, unreadable};
 use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply};
 use crate::topics::locate;
@@ -33,30 +34,41 @@ impl RequestContext {
             return Err(Refusal::InvalidArgument { field: "accept_loss".into(), why: why.into() }.into());
         }
         if !adopt_remote {
-            check_leaderless(self, &topic, partition)?;
+            check_sole_leader(self, &topic, partition)?;
         }
-        let (allowed, name) = (self.on_cluster()?, topic.clone());
+        let allowed = self.on_cluster()?;
         let conflict =
             if adopt_remote { Some(remote_conflict(self, &topic, partition).await?) } else { None };
+
+        // The replicas can report their damage only before they are replaced.
+        let plan =
+            recovered(self.shards.with(allowed).recover(topic.clone(), partition, true, conflict).await?)?;
+        let damaged = damaged(self, &topic, partition, &plan).await;
+        if validate_only {
+            return Ok(v1::RecoverPartitionResponse { damaged, ..answer(plan) });
+        }
+
         let recovering = self.audited(|context| async move {
-            let change = (!validate_only)
-                .then(|| format!("recovered {name}:{partition}, accepting the loss of records"));
-            match context.shards.with(allowed).recover(name, partition, validate_only, conflict).await? {
-                Reply::Recovered(recovered) => Ok((change, recovered?)),
-                _ => Err(mismatched_reply()),
-            }
+            let change = format!("recovered {topic}:{partition}, accepting the loss of records");
+            let reply = context.shards.with(allowed).recover(topic, partition, false, conflict).await?;
+            Ok((Some(change), recovered(reply)?))
         });
-        let recovery = recovering.await?;
-        let damaged = damaged(self, topic, partition, &recovery).await;
-        Ok(v1::RecoverPartitionResponse { damaged, ..answer(recovery) })
+        Ok(v1::RecoverPartitionResponse { damaged, ..answer(recovering.await?) })
     }
 }
 
-/// Refuses to recover a partition that this broker leads.
-fn check_leaderless(context: &RequestContext, topic: &str, partition: i32) -> Result<(), Refusal> {
+fn recovered(reply: Reply) -> Result<Recovery, Refusal> {
+    match reply {
+        Reply::Recovered(recovery) => recovery,
+        _ => Err(mismatched_reply()),
+    }
+}
+
+/// Rejects a partition whose only replica leads on this broker. A single broker sends no reports about it to its controller.
+fn check_sole_leader(context: &RequestContext, topic: &str, partition: i32) -> Result<(), Refusal> {
     let name = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(topic.to_owned())) };
     let view = locate::locate(context, Some(&name), Some(partition));
-    if view.is_ok_and(|view| view.state().ready) {
+    if view.is_ok_and(|view| view.state().ready && !view.is_replicated()) {
         let (partition, why) = (format!("{topic}:{partition}"), "this broker is its leader".to_owned());
         return Err(Refusal::MajorityIntact { partition, why });
     }
@@ -66,51 +78,28 @@ fn check_leaderless(context: &RequestContext, topic: &str, partition: i32) -> Re
 /// Which of the remaining records are damaged, as the broker that has them reports, and cannot be fetched from another replica.
 async fn damaged(
     context: &RequestContext,
-    topic: String,
+    topic: &str,
     partition: i32,
     recovery: &Recovery,
 ) -> Option<v1::DamagedOffsets> {
     if recovery.replica.is_none() || recovery.lost_from <= recovery.log_start {
         return Some(v1::DamagedOffsets::default());
     }
-    let mut ranges = unreadable_on(context, recovery.node, &topic, partition).await?;
+    let broker = context.as_broker();
+    let request =
+        v1::DescribeLossesRequest { topic: topic.to_owned(), partition, own: true, missing: Vec::new() };
+    let kept = query_replica(&broker, recovery.node, request.clone()).await?;
+
+    // The plan does not list the followers of a leader, although they lend their entries too.
+    let catalog = context.views.catalog();
+    let placement = catalog.topic(topic)?.partitions.get(partition as usize)?;
+    let running = placement.all().filter(|(node, _)| !kept.repairing.is_empty() && context.is_up(*node));
+    let replicas = join_all(running.map(|(node, _)| query_replica(&broker, node, request.clone()))).await;
+
+    let mut ranges = unreadable(&from_wire(&kept.repairing), replicas.iter().flatten());
+    ranges.extend(from_wire(&kept.lost));
     ranges.retain(|range| range.last >= recovery.log_start && range.first < recovery.lost_from);
-
-    for source in recovery.replicas.iter().filter(|survivor| recovery.sources.contains(&survivor.replica)) {
-        let Some(mut lacking) = unreadable_on(context, source.node, &topic, partition).await else {
-            continue;
-        };
-        lacking.push(OffsetRange { first: source.next_offset.unwrap_or_default(), last: Offset(i64::MAX) });
-        ranges = intersection(&ranges, &lacking);
-    }
     Some(v1::DamagedOffsets { ranges: to_wire(&ranges) })
-}
-
-/// The offsets that are damaged in a broker's replica, or that a repair has already given up there.
-async fn unreadable_on(
-    context: &RequestContext,
-    node: NodeId,
-    topic: &str,
-    partition: i32,
-) -> Option<Vec<OffsetRange>> {
-    let mut ranges = describe_on(context, node, topic, partition).await?.damaged;
-    let losses = super::losses::query_replica(&context.as_broker(), node, topic, partition).await;
-    ranges.extend(losses.map(|losses| losses.lost).unwrap_or_default());
-    Some(OffsetRange::merge(&from_wire(&ranges)))
-}
-
-/// The offsets that are in both lists.
-fn intersection(left: &[OffsetRange], right: &[OffsetRange]) -> Vec<OffsetRange> {
-    let mut both = Vec::new();
-    for one in left {
-        for other in right {
-            let range = OffsetRange { first: one.first.max(other.first), last: one.last.min(other.last) };
-            if range.first <= range.last {
-                both.push(range);
-            }
-        }
-    }
-    OffsetRange::merge(&both)
 }
 
 /// Asks the partition's leader whether later objects stop its uploads.

@@ -42,9 +42,23 @@ impl Reader {
         partition: PartitionId,
         end: Offset,
     ) -> Result<Vec<Decision>, ReadError> {
+        self.affected_transactions_with(partition, end, &[])
+    }
+
+    /// The same if the damaged offsets in `missing` were lost too.
+    ///
+    /// # Errors
+    /// The file system fails.
+    pub fn affected_transactions_with(
+        &self,
+        partition: PartitionId,
+        end: Offset,
+        missing: &[OffsetRange],
+    ) -> Result<Vec<Decision>, ReadError> {
         let segments = self.shared.segments();
         let end = end.min(self.committed());
         let mut wanted = self.undecided_losses();
+        wanted.add(&Damage::of(missing));
         wanted.heal(Offset(0), segments.first_offset());
 
         let mut decisions = Vec::new();

@@ -30,8 +30,12 @@ impl Catalog {
     /// run this release and can announce that only afterwards.
     pub(super) fn floor_command(&self) -> Command {
         let older = self.members().filter(|member| member.level < FLOOR_LEVEL);
-        let nodes = older.map(|member| member.id).collect();
-        Command::Balancer(BalancerCommand::UseLevelWithout { level: FLOOR_LEVEL, nodes })
+        Catalog::level_command(FLOOR_LEVEL, older.map(|member| member.id).collect())
+    }
+
+    /// The command that activates a level without these brokers.
+    pub(super) fn level_command(level: u32, nodes: Vec<NodeId>) -> Command {
+        Command::Balancer(BalancerCommand::UseLevelWithout { level, nodes })
     }
 
     /// Refuses a level that some broker does not support, and names that broker.

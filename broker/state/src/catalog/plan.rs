@@ -80,6 +80,7 @@ impl Catalog {
             },
             Request::RaiseFloor if self.has_floor() => done(),
             Request::RaiseFloor => propose(self.floor_command()),
+            Request::UseLevelWithout(level, nodes) => propose(Catalog::level_command(level, nodes)),
             Request::UseLevel(level) if level <= self.level_in_use() => done(),
             Request::UseLevel(level) => {
                 self.check_level(level).map_or_else(refuse, |()| propose(Command::UseLevel(level)))

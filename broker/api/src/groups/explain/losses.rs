@@ -38,7 +38,7 @@ pub(super) async fn find(context: &RequestContext, now: &v1::DescribeGroupRespon
         let request = v1::DescribeLossesRequest {
             topic: partition.topic.clone(),
             partition: partition.partition,
-            own: false,
+            ..Default::default()
         };
         let lost = broker.describe_losses(request).await.map(|losses| losses.lost).unwrap_or_default();
         if let Some(range) = lost.iter().find(|range| range.last_offset >= position(partition)) {
