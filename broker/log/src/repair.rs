@@ -171,7 +171,8 @@ impl Log {
         Some(Stretch { header, base: gap, file_base: gap, goal: base, end: None, is_quarantined })
     }
 
-    /// No responding replica has the missing entries of a stretch, but readers keep waiting. Returns whether that is new.
+    /// No responding replica has the missing entries of a stretch, but readers keep waiting, unless an operator has
+    /// accepted the loss while this was the only replica. Returns whether that is new.
     pub fn note_unavailable(&self, stretch: &Stretch) -> bool {
         let (first, next) = stretch.offsets();
         let ranges = self.damage();
@@ -180,6 +181,9 @@ impl Log {
         for range in ranges.into_iter().filter(|range| range.last >= first && range.first < next) {
             is_new |= damaged.unavailable().at(range.first).is_none();
             damaged.unavailable().mark(range);
+
+            let accepted = damaged.accepted.between(range.first, range.last.plus(1));
+            is_new |= !damaged.lose_all(accepted).is_empty();
         }
         is_new
     }

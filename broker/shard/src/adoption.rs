@@ -31,6 +31,11 @@ pub(super) struct Adopting {
 
 impl Shard {
     pub(super) fn begin_adoption(&mut self, task: Adoption, successor: SuccessorReplica) {
+        // The remote store may take long, and no repair or expiring hold must open the old replica's log again meanwhile.
+        if self.logs.get(&task.partition).is_some() {
+            self.hand_over_damage(task.partition);
+        }
+
         let adopting = Adopting { task, successor, is_running: true, error: None };
         self.logs.set_adopting(task.partition, Some(adopting));
         self.effects.push_back(ShardEffect::Adopt(task));

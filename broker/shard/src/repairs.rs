@@ -306,6 +306,7 @@ impl Shard {
     fn give_up(&mut self, now: Now, partition: PartitionId, stretch: &Stretch) {
         let Some(open) = self.logs.get(&partition) else { return };
         let lost = open.log.give_up(stretch, self.ticks + REPAIR_AGAIN_TICKS);
+        self.repairs.state(partition).wait = None;
         self.tell_lost(partition, &lost);
         self.mended(now, partition);
     }

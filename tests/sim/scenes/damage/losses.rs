@@ -11,8 +11,8 @@ impl Scene {
     /// Does what `caudal cluster accept-loss` does.
     fn accept_loss(&mut self) {
         let mut lost = Vec::new();
-        for at in self.hosts {
-            lost.extend(self.world.reader_at(at, self.partition).expect("a log").losses().current);
+        for reader in self.hosts.into_iter().filter_map(|at| self.world.reader_at(at, self.partition)) {
+            lost.extend(reader.losses().current);
         }
         let catalog =
             self.world.hosts[0].broker.as_ref().expect("a broker").catalog.clone().expect("a catalog");
@@ -198,6 +198,32 @@ fn a_copy_that_arrives_before_the_command_is_kept() {
     scene.assert_reported(None);
     assert!(scene.hosts.into_iter().all(|at| scene.readable(at, &receipts).len() == 3));
     scene.write(1);
+}
+
+/// A sole replica keeps its damaged file, and cannot send those entries to new replicas.
+#[test]
+fn an_accepted_loss_stays_accepted_while_new_replicas_wait_for_the_command() {
+    let mut scene = Scene::new();
+    let (partition, sole) = (scene.partition, scene.hosts[0]);
+    scene.world.move_to(partition, &[sole]);
+    scene.world.pulses(100);
+    let receipts = scene.write_old(3);
+    scene.damage(sole, receipts[1].index, Part::Payload);
+    scene.scrub(sole);
+    scene.world.pulses(100);
+    scene.accept_loss();
+    assert_eq!(scene.health(sole), "");
+
+    scene.world.move_to(partition, &scene.hosts);
+    scene.world.pulses(100);
+    scene.world.reconnect();
+    scene.world.pulses(100);
+    assert!(scene.health(sole).contains("caudal cluster accept-loss"), "{}", scene.health(sole));
+    assert!(scene.world.reader_at(sole, partition).expect("a log").lost_at(Offset(1)).is_some());
+
+    scene.give_up();
+    scene.assert_reported(None);
+    assert!(scene.hosts.into_iter().all(|at| scene.readable(at, &receipts) == [0, 2]));
 }
 
 /// Also returns the fourth host, which has no replica of the partition.
