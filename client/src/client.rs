@@ -279,13 +279,14 @@ impl Client {
     /// the request timeout.
     async fn call_with_retries(&self, call: Call) -> Result<Bytes, Error> {
         let deadline = clock::now() + self.0.config.request_timeout;
-        let (mut round, mut remote_failure) = (0, None);
+        let (mut round, mut slow_failure) = (0, None);
         loop {
             let error = match self.call_once(&call, round, deadline).await {
                 Ok(answer) => return Ok(answer),
-                // Remote storage fails slowly, so the deadline usually ends the last attempt. That is not the broker's fault.
+                // Remote storage fails slowly, and an acceptance waits for its recovery, so the deadline usually ends the last
+                // attempt. That is not the broker's fault.
                 Err(error) if error.reason().is_none() && clock::now() >= deadline && call.is_repeatable => {
-                    return Err(remote_failure.unwrap_or(error));
+                    return Err(slow_failure.unwrap_or(error));
                 }
                 Err(error) => error,
             };
@@ -298,7 +299,9 @@ impl Client {
             }
             tokio::time::sleep(wait).await;
             round += 1;
-            remote_failure = (error.reason() == Some(crate::Reason::RemoteUnavailable)).then_some(error);
+            let is_slow = error.reason() == Some(crate::Reason::RemoteUnavailable)
+                || call.method == methods::ACCEPT_LOSS.info;
+            slow_failure = is_slow.then_some(error);
         }
     }
 

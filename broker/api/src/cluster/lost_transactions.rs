@@ -19,11 +19,16 @@ pub(super) async fn search(
     missing: Vec<OffsetRange>,
 ) -> Result<Vec<Decision>, Refusal> {
     let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-    // A quarantined replica has no high watermark. What it finds for `missing` is only shown, and never recorded.
-    let is_preview = view.state().quarantined && !missing.is_empty();
-    let end = if is_preview { reader.written_end() } else { view.high_watermark() };
+    let end = view.high_watermark();
+    let search = move || {
+        if missing.is_empty() {
+            reader.affected_transactions(id, end)
+        } else {
+            reader.preview_transactions(id, &missing)
+        }
+    };
 
-    let found = context.readers.run(move || reader.affected_transactions_with(id, end, &missing)).await;
+    let found = context.readers.run(search).await;
     let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
     found.map_err(|error| Refusal::Internal { why: error.to_string() })
 }

@@ -42,21 +42,29 @@ impl Reader {
         partition: PartitionId,
         end: Offset,
     ) -> Result<Vec<Decision>, ReadError> {
-        self.affected_transactions_with(partition, end, &[])
+        self.decide_transactions(partition, end.min(self.committed()), &[])
     }
 
-    /// The same if the damaged offsets in `missing` were lost too.
+    /// The decisions that would follow if a recovery kept this log, and gave up the damaged offsets in `missing`. They are only a
+    /// preview, because the end of the log may not be committed yet.
     ///
     /// # Errors
     /// The file system fails.
-    pub fn affected_transactions_with(
+    pub fn preview_transactions(
+        &self,
+        partition: PartitionId,
+        missing: &[OffsetRange],
+    ) -> Result<Vec<Decision>, ReadError> {
+        self.decide_transactions(partition, self.written_end(), missing)
+    }
+
+    fn decide_transactions(
         &self,
         partition: PartitionId,
         end: Offset,
         missing: &[OffsetRange],
     ) -> Result<Vec<Decision>, ReadError> {
         let segments = self.shared.segments();
-        let end = end.min(self.committed());
         let mut wanted = self.undecided_losses();
         wanted.add(&Damage::of(missing));
         wanted.heal(Offset(0), segments.first_offset());
