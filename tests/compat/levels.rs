@@ -5,12 +5,15 @@ use std::path::Path;
 
 use caudal_harness::{Broker, Fixture, wait};
 use caudal_proto::peer::{Hello, HelloAnswer};
+use caudal_tests::disk::{flip, wait_until_stored};
+use caudal_tests::outcome::Outcome;
 use prost::Message;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::compat::brokers::{Brokers, Kind, PEERS, start_members, wait_for_turn};
+use crate::compat::quarantine::{lines, produce, value};
 use crate::compat::releases::{self, Release};
 
 const ACTIVATION: &str = "activating format level 4";
@@ -84,6 +87,49 @@ fn jobs_are_postponed_only_after_the_upgrade_to_level_5() {
     broker.input("b\n").ok("produce early -H deliver-at=+1d");
     broker.input("c\n").ok("produce early");
     assert_eq!(broker.ok("consume --queue early -n 1"), "c\n");
+}
+
+#[test]
+fn damaged_records_are_given_up_after_an_upgrade_without_a_dead_broker() {
+    let _turn = wait_for_turn();
+    let directory = tempfile::tempdir().unwrap();
+    below_floor().pop().unwrap().unpack(directory.path(), Kind::Three.name());
+    let mut brokers = start_members(&directory.path().join(Kind::Three.name()), &[1, 2, 3], &[]);
+    let dead = brokers[2].node();
+    let upgrade = format!("cluster upgrade --without {dead}");
+    wait::until("the topic is created", || Ok(brokers[0].run("topic create hurt -p 1 -r 3").success()?));
+    produce(&brokers[0], "hurt", &[0, 1, 2]);
+    wait_until_stored(&brokers, None, &value("hurt", 2));
+    brokers[0].run((&upgrade, "--yes")).assert_fails(1, "is up");
+    brokers[0].run("cluster upgrade --without 9 --yes").assert_fails(1, "does not exist");
+
+    brokers[2].kill().unwrap();
+    brokers[..2].iter().for_each(|broker| flip(broker.data(), &value("hurt", 1)));
+    let cli = &brokers[0];
+    let recover = "cluster recover hurt:0 --accept-loss";
+    wait::until("health names the recovery", || {
+        cli.run("cluster scrub");
+        wait::contains(cli.run("cluster health").stdout, &format!("`caudal {recover}`"))
+    });
+    for command in [recover, "cluster upgrade"] {
+        wait::until("the command names the upgrade", || {
+            wait::that(cli.run((command, "--yes")), |it| {
+                it.code == 1 && it.stderr.contains(&format!("`caudal {upgrade}`"))
+            })
+        });
+    }
+    assert_floor(cli);
+
+    cli.ok((&upgrade, "--yes"));
+    cli.run((recover, "--yes")).assert_fails(0, "`caudal cluster accept-loss hurt:0`");
+    assert!(cli.ok("cluster accept-loss hurt:0 --yes").contains("offset 1"));
+    produce(cli, "hurt", &[3]);
+    assert_eq!(cli.run("consume hurt -e").stdout, lines("hurt", &[0, 2, 3]));
+
+    brokers[2].restart().unwrap();
+    wait::until("the broker uses the level", || {
+        wait::equal(&brokers[2].json("cluster info")["format_level"], 5)
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

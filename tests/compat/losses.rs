@@ -33,10 +33,10 @@ fn start_single(directory: &Path) -> Site {
 /// Waits until every broker reports the loss.
 fn wait_for_report(brokers: &[Broker], topic: &str) {
     let advice = format!("accept-loss {topic}:0");
+    let is_report = |line: &&str| line.contains(&advice) && !line.contains("missing on every replica");
     wait::until("health reports the loss", || {
         wait::that(brokers[0].run("cluster health"), |health| {
-            health.code == 1
-                && health.stdout.lines().filter(|line| line.contains(&advice)).count() == brokers.len()
+            health.code == 1 && health.stdout.lines().filter(is_report).count() == brokers.len()
         })
     });
 }
@@ -50,6 +50,11 @@ fn lose(brokers: &[Broker], topic: &str) {
     }
 
     brokers[0].run("cluster scrub");
+    if brokers.len() > 1 {
+        wait::until("the record is given up", || {
+            Ok(brokers[0].run(format!("cluster recover {topic}:0 --accept-loss --yes")).success()?)
+        });
+    }
     wait_for_report(brokers, topic);
 }
 

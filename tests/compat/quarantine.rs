@@ -5,6 +5,7 @@ use std::path::Path;
 use caudal_broker::log::{DiskFs, MetaLog};
 use caudal_harness::{Broker, wait};
 use caudal_tests::disk::{flip, frames, holding, tear, wait_until_stored};
+use caudal_tests::outcome::Outcome;
 use serde_json::{Value, json};
 
 use crate::compat::archives;
@@ -48,15 +49,21 @@ pub(crate) fn wait_until_healthy(broker: &Broker) {
     wait::until("the cluster is healthy", || Ok(broker.run("cluster health").success()?));
 }
 
-/// Waits until a recovery would report the replica on this broker as damaged, which also means that it has elected no leader.
+/// Waits until the replica on this broker reports that damage keeps it from voting, and checks that it has elected no leader.
 fn wait_until_damaged(broker: &Broker, topic: &str) {
+    let is_report = |problem: &Value| {
+        let text = problem.to_string();
+        [&format!("node {}", broker.node()), &format!("{topic}:0"), "cannot vote"]
+            .iter()
+            .all(|part| text.contains(part))
+    };
     wait::until(&format!("the replica of {topic} is damaged"), || {
-        let plan =
-            broker.run(format!("cluster recover {topic}:0 --accept-loss --dry-run --json")).success()?;
-        let plan: Value = serde_json::from_str(&plan).unwrap();
-        let own = plan["replicas"].as_array().unwrap().iter().find(|one| one["node_id"] == broker.node());
-        wait::that(own, |own| own.is_some_and(|own| own["condition"] == "damaged")).map(drop)
+        wait::that(broker.run("cluster health --json").json_or_null(), |health| {
+            health["problems"].as_array().is_some_and(|problems| problems.iter().any(is_report))
+        })
     });
+    let described = broker.json(format!("topic describe {topic}"));
+    assert_eq!(described["topics"][0]["partitions"][0].get("leader"), Some(&Value::Null), "{described}");
 }
 
 /// Creates the topics, and loses a record of [`LOST`] on all brokers.
@@ -73,19 +80,19 @@ fn write_loss(directory: &Path) {
 
     drop(brokers);
     let brokers = start(directory, &[DAMAGED, STALE, INTACT]);
-    for broker in &brokers {
-        wait::until("a loss entry has replaced the record", || {
-            brokers[0].run(["consume", LOST, "-e"]);
-            // The flip has changed only the first letter.
-            wait::that(holding(broker.data(), &value(LOST, 1)[1..]), Vec::is_empty)
-        });
-    }
+    brokers[0].run("cluster scrub");
     wait::until("the loss is accepted", || {
         wait::contains(
             brokers[0].run(format!("cluster accept-loss {LOST}:0 --yes")).stderr,
             "accepted the loss",
         )
     });
+    for broker in &brokers {
+        // The flip has changed only the first letter.
+        wait::until("a loss entry has replaced the record", || {
+            wait::that(holding(broker.data(), &value(LOST, 1)[1..]), Vec::is_empty)
+        });
+    }
     produce(&brokers[0], LOST, &[3]);
     wait_until_stored(&brokers, None, &value(LOST, 3));
 }

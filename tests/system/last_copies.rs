@@ -10,6 +10,7 @@ use caudal_tests::compacted_topic as compacted;
 use caudal_tests::compaction::files;
 use caudal_tests::disk::{TOPIC, change_meta, flip, frames, holding, lines, wait_until_stored};
 use caudal_tests::http::scrape;
+use caudal_tests::outcome::Outcome;
 
 /// Three brokers with these records, each in a batch of its own.
 fn stage(records: u32) -> Cluster {
@@ -145,9 +146,9 @@ fn a_move_to_fewer_replicas_first_repairs_the_one_that_stays() {
 }
 
 /// Records 4 to 23 are acknowledged, and only a former leader has them, which does not know that they are committed. The other
-/// replicas have lost them, together with the first entry of the next term and record 24. Returns that leader, once health has
-/// named its copies.
-fn stage_unproven_records() -> (Cluster, usize) {
+/// replicas have lost them, together with the first entry of the next term and record 24. Returns that leader, once a recovery
+/// has given up record 24, and health has named the log that the former leader has set aside.
+fn stage_records_next_to_a_hole() -> (Cluster, usize) {
     let mut cluster = stage(24);
     let leader = cluster.leader(TOPIC, 0);
     cluster.brokers[leader].kill().unwrap();
@@ -167,25 +168,33 @@ fn stage_unproven_records() -> (Cluster, usize) {
     }
 
     cluster.restart(&[0, 1, 2]);
+    let lost = serde_json::json!([{"first_offset": 24, "last_offset": 24}]);
+    wait::until("only the record that no broker has is missing", || {
+        let preview = cluster.run(format!("cluster accept-loss {TOPIC}:0 --dry-run --json")).json_or_null();
+        wait::that(preview, |preview| preview["lost"] == lost && preview["replaces_replicas"] == true)
+    });
+    cluster.ok(format!("cluster recover {TOPIC}:0 --accept-loss --yes"));
     wait_for_advice(&cluster, leader);
     (cluster, leader)
 }
 
-/// The arguments of the command with which health advises to export a broker's copies. A damaged replica that was replaced has
-/// set its log aside too, and then health names both.
+/// The arguments of the command with which health advises to export a broker's copies.
 fn wait_for_advice(cluster: &Cluster, broker: usize) -> String {
     let beginning = format!("log dump {}", cluster.brokers[broker].data().display());
     let health = wait::until("health names the copies", || {
         wait::contains(cluster.run("cluster health").stdout, &format!("`caudal {beginning}"))
     });
-    assert!(health.contains("offsets 4 to 24") && !health.contains("every replica"), "{health}");
+    assert!(health.contains("offsets 24 to 24 were damaged and are lost"), "{health}");
     let (_, rest) = health.split_once(&beginning).unwrap();
     format!("{beginning}{}", rest.split('`').next().unwrap())
 }
 
 #[test]
-fn records_that_cannot_be_proven_can_be_exported_until_their_loss_is_accepted() {
-    let (mut cluster, leader) = stage_unproven_records();
+fn records_next_to_a_hole_are_restored_and_old_logs_are_kept_until_the_loss_is_accepted() {
+    let (mut cluster, leader) = stage_records_next_to_a_hole();
+    let consumed = cluster.run(["consume", TOPIC, "-e"]);
+    assert_eq!((consumed.code, &consumed.stdout), (4, &(lines(0..24) + &lines(25..27))), "{consumed:?}");
+
     cluster.brokers[leader].kill().unwrap();
     cluster.restart(&[leader]);
 
@@ -193,7 +202,7 @@ fn records_that_cannot_be_proven_can_be_exported_until_their_loss_is_accepted() 
     let batches = dump["entries"].as_array().unwrap().iter().filter_map(|entry| entry["records"].as_array());
     let exported: String =
         batches.flatten().map(|record| format!("{}\n", record["value"].as_str().unwrap())).collect();
-    assert_eq!(exported, lines(4..24));
+    assert_eq!(exported, lines(0..24));
 
     let metrics = scrape(&cluster.brokers[leader]);
     let discarded = metrics["caudal_discarded_bytes"];
@@ -208,20 +217,21 @@ fn records_that_cannot_be_proven_can_be_exported_until_their_loss_is_accepted() 
 
 #[test]
 fn trimmed_records_leave_the_discarded_logs() {
-    let (cluster, leader) = stage_unproven_records();
-    let data = cluster.brokers[leader].data();
+    let (cluster, leader) = stage_records_next_to_a_hole();
+    let discarded = cluster.brokers[leader].data().join("discarded");
+    assert_eq!(holding(&discarded, &value(23)).len(), 1);
 
     // Offset 24 is still lost, so only the trim can be the reason.
     wait::until("the topic is trimmed", || {
         Ok(cluster.run(format!("topic trim {TOPIC} --before-offset 24 --yes")).success()?)
     });
-    wait::until("the copies are deleted", || wait::equal(holding(data, &value(23)).len(), 0));
+    wait::until("the copies are deleted", || wait::equal(holding(&discarded, &value(23)).len(), 0));
     assert!(cluster.run("cluster health").stdout.contains("accept-loss"));
 }
 
 #[test]
 fn discarded_logs_are_deleted_with_their_topic() {
-    let (cluster, _) = stage_unproven_records();
+    let (cluster, _) = stage_records_next_to_a_hole();
     cluster.ok(format!("topic delete {TOPIC} --yes"));
     wait_until_nothing_is_discarded(&cluster);
 }

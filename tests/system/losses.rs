@@ -14,7 +14,7 @@ use caudal_tests::http::scrape;
 use caudal_tests::kafka::client::{Client, fetch_request};
 use caudal_tests::kafka::transactions::{COMMITTED, values};
 use caudal_tests::outcome::Outcome;
-use caudal_tests::tiered::{Tiered, until_cold};
+use caudal_tests::tiered::{Tiered, files, until_cold};
 use caudal_tests::{kinesis, sdk};
 use serde_json::json;
 
@@ -51,11 +51,18 @@ fn restart_all(cluster: &mut Cluster) {
 
 /// Waits until health fails, and this many replicas report exactly these offsets as lost.
 fn wait_for_report(cli: &Cli, offsets: &str, replicas: usize) {
-    let is_report = |line: &&str| {
-        let names_offsets = line.contains(&format!("offsets {offsets} are"))
-            || line.contains(&format!("offsets {offsets} were"));
-        names_offsets && line.contains(&format!("`caudal {ACCEPT}`"))
-    };
+    let state = if replicas == 1 { "are damaged" } else { "were damaged and are lost" };
+    wait_for_advice(cli, &format!("offsets {offsets} {state}"), replicas);
+}
+
+/// Waits until three replicas report that they all lack these offsets, and have not given them up.
+fn wait_until_missing(cli: &Cli, offsets: &str) {
+    let state = "on this disk are damaged, and some or all of them are missing on every replica";
+    wait_for_advice(cli, &format!("offsets {offsets} {state}"), 3);
+}
+
+fn wait_for_advice(cli: &Cli, text: &str, replicas: usize) {
+    let is_report = |line: &&str| line.contains(text) && line.contains(&format!("`caudal {ACCEPT}`"));
     wait::until("health reports the loss", || {
         wait::that(cli.run("cluster health"), |health| {
             health.code == 1 && health.stdout.lines().filter(is_report).count() == replicas
@@ -186,6 +193,17 @@ async fn an_acceptance_covers_neither_a_later_loss_nor_a_recreated_topic() {
 async fn three_brokers_report_a_loss_until_it_is_accepted_and_a_new_replica_knows_that() {
     let mut cluster = start(Fixture::new().listener("kafka"), 3);
     lose(&cluster.brokers, "value-0007");
+    wait_until_missing(&cluster, "5 to 9");
+
+    let recover = "cluster recover precious:0 --accept-loss";
+    let plan = wait::until("the leader has reported its damage", || {
+        wait::that(cluster.run((recover, "--dry-run --json")), |plan| plan.code == 0)
+    });
+    assert_eq!(plan.json()["damaged"], json!([{"first_offset": 5, "last_offset": 9}]));
+    let recovered = cluster.run((recover, "--yes"));
+    recovered.assert_fails(0, &format!("`caudal {ACCEPT}`"));
+    assert!(recovered.stdout.contains("at offset 50 (no offsets are skipped)"), "{recovered:?}");
+
     wait_for_report(&cluster, "5 to 9", 3);
     restart_all(&mut cluster);
     wait_for_report(&cluster, "5 to 9", 3);
@@ -208,6 +226,116 @@ async fn three_brokers_report_a_loss_until_it_is_accepted_and_a_new_replica_know
     })
     .await;
     cluster.stop();
+}
+
+/// The entries of a broker's replica, as they are stored.
+fn entries(broker: &Broker) -> Vec<Vec<u8>> {
+    let mut segments = files(&home(&broker.data().join("topics"), "value-0049"));
+    segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    segments.sort();
+
+    let mut entries = Vec::new();
+    for segment in segments {
+        // In this order, because an entry may be appended meanwhile.
+        let frames = frames(&segment);
+        let bytes = fs::read(&segment).unwrap();
+        entries.extend(
+            frames.iter().map(|(at, it)| bytes[*at as usize..][..it.frame_bytes() as usize].to_vec()),
+        );
+    }
+    entries
+}
+
+#[test]
+fn writes_continue_around_the_acceptance_of_a_record_that_every_running_replica_lacks() {
+    let cluster = start(Fixture::new(), 3);
+    let mut acknowledged: Vec<String> =
+        (0..5).chain(10..50).map(|offset| format!("{offset} {}", lines(offset..offset + 1))).collect();
+    let mut numbers = 50..;
+    let mut write = || {
+        let number = numbers.next().unwrap();
+        let value = lines(number..number + 1);
+        let output = cluster.input(&value).run(["produce", TOPIC, "--print", "%o "]);
+        acknowledged.extend((output.code == 0).then(|| format!("{}{value}", output.stdout)));
+        output
+    };
+
+    lose(&cluster.brokers, "value-0007");
+    wait_until_missing(&cluster, "5 to 9");
+    write().success().unwrap();
+    cluster.run(ACCEPT).assert_fails(2, "offsets 5 to 9 of precious:0 and replace the replicas");
+
+    let accepting = cluster.spawn((ACCEPT, "--yes"));
+    wait::until("the command ends", || {
+        write();
+        wait::equal(accepting.is_running(), false)
+    });
+    accepting.finish().assert_fails(0, "accepted the loss");
+    write().success().unwrap();
+    cluster.wait_until_healthy();
+
+    let consumed = cluster.run(["consume", TOPIC, "-e", "-f", r"%o %v\n"]).stdout;
+    let consumed: Vec<&str> = consumed.split_inclusive('\n').collect();
+    for record in &acknowledged {
+        assert!(consumed.contains(&record.as_str()), "{record:?} is not in {consumed:?}");
+    }
+    let offsets: Vec<usize> =
+        consumed.iter().map(|it| it.split(' ').next().unwrap().parse().unwrap()).collect();
+    assert_eq!(offsets, Vec::from_iter((0..5).chain(10..consumed.len() + 5)));
+    wait::until("all replicas have the same entries", || {
+        let all = Vec::from_iter(cluster.brokers.iter().map(entries));
+        wait::equal((all[0].len() > 10, all[0] == all[1], all[0] == all[2]), (true, true, true))
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_replica_is_replaced_for_an_acceptance_that_does_not_confirm_every_effect() {
+    let mut cluster = start(Fixture::new(), 3);
+    lose(&cluster.brokers, "value-0007");
+    wait_until_missing(&cluster, "5 to 9");
+    restart_all(&mut cluster);
+    cluster.run("cluster scrub");
+    wait_until_missing(&cluster, "5 to 9");
+
+    let admin = sdk::connect(&cluster).await.admin();
+    let shown = admin.partition_losses(TOPIC, 0).await.unwrap();
+    assert_eq!((&shown.lost[..], shown.replaces_replicas), (&[(5, 9)][..], true));
+    let mut fewer = shown.clone();
+    fewer.lost = vec![(5, 8)];
+    let mut in_place = shown.clone();
+    in_place.replaces_replicas = false;
+    for partial in [fewer, in_place] {
+        let error = admin.accept_loss(&partial).await.unwrap_err();
+        assert!(error.message().contains("list the losses again"), "{error}");
+    }
+    assert_eq!(admin.partition_losses(TOPIC, 0).await.unwrap(), shown);
+
+    // Intact offsets are never accepted, so that their later loss would be reported.
+    let mut more = shown;
+    more.lost = vec![(5, 14)];
+    assert_eq!(admin.accept_loss_and_list(&more).await.unwrap(), [(5, 9)]);
+    cluster.wait_until_healthy();
+    assert_eq!(admin.partition_losses(TOPIC, 0).await.unwrap().accepted, [(5, 9)]);
+}
+
+#[test]
+fn the_command_also_ends_the_wait_for_an_entry_without_records() {
+    let mut cluster = start(Fixture::new(), 3);
+    cluster.stop();
+    for broker in &cluster.brokers {
+        // The first entry is the empty one of the first leader.
+        let (segment, _) = holding(broker.data(), "value-0000").remove(0);
+        let (position, header) = frames(&segment).remove(0);
+        assert_eq!(header.count, 0);
+        fs::File::options().write(true).open(&segment).unwrap().write_all_at(b"damaged!", position).unwrap();
+        fs::remove_file(segment.with_extension("idx")).unwrap();
+    }
+    cluster.restart(&[0, 1, 2]);
+    wait_for_advice(&cluster, "log entries on this disk are damaged", 3);
+
+    cluster.run((ACCEPT, "--yes")).assert_fails(0, "no further record is lost");
+    cluster.wait_until_healthy();
+    assert_eq!(cluster.ok(["consume", TOPIC, "-e"]), lines(0..50));
 }
 
 async fn lose_two_abort_markers(brokers: usize) {
@@ -246,7 +374,11 @@ async fn lose_two_abort_markers(brokers: usize) {
         fs::remove_file(segment.with_extension("idx")).unwrap();
     }
     cluster.restart(&Vec::from_iter(0..brokers));
-    wait_for_report(&cluster, "1 to 1, 3 to 3", brokers);
+    if brokers == 1 {
+        wait_for_report(&cluster, "1 to 1, 3 to 3", 1);
+    } else {
+        wait_until_missing(&cluster, "1 to 1, 3 to 3");
+    }
 
     cluster.ok((ACCEPT, "--yes"));
     wait_for_kafka(&cluster, "committed\nthe-last\n", ErrorCode::NONE).await;

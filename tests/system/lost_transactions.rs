@@ -275,6 +275,22 @@ async fn one_command_is_enough_in_a_compacted_partition_of_a_single_broker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_acceptance_hides_no_transaction_that_was_not_confirmed() {
+    let ledger = Ledger::write(1, Protocol::Kip890, "", &ROWS[2..3]).await;
+    ledger.damage();
+    let admin = caudal_tests::sdk::connect(&ledger.cluster).await.admin();
+    let mut losses = wait::until_async("the loss is listed", async || {
+        wait::that(admin.partition_losses("t", 0).await?, |losses| !losses.lost.is_empty())
+    })
+    .await;
+
+    losses.hidden_transactions.clear();
+    let error = admin.accept_loss(&losses).await.unwrap_err();
+    assert!(error.message().contains("would be hidden too"), "{error}");
+    assert_eq!(admin.partition_losses("t", 0).await.unwrap().accepted, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_continues_if_it_is_intact_and_is_aborted_otherwise() {
     let rows = [
         Row { log: "debit !other", received: "debit end credit", hidden: None },

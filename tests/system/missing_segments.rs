@@ -110,8 +110,11 @@ fn a_recovery_keeps_what_either_running_broker_has() {
     cluster.stop();
     let lost = &delete_segments(&cluster, 0, &[0, 1]) & &delete_segments(&cluster, 1, &[0, 3]);
     cluster.restart(&[0, 1]);
-    wait::until("health names the runbook", || {
-        wait::contains(cluster.run("cluster health").stdout, "Records are corrupt")
+    wait::until("health names the recovery", || {
+        wait::contains(
+            cluster.run("cluster health").stdout,
+            &format!("`caudal cluster recover {TOPIC}:0 --accept-loss`"),
+        )
     });
 
     assert_eq!(cluster.run("cluster scrub").code, 1);

@@ -268,6 +268,9 @@ fn recovering_all_partitions_requires_naming_the_brokers_that_are_down() {
     wait::until("the command names the broker", || {
         wait::that(cluster.run(RECOVER_ALL), |output| output.code == 1 && output.stderr.contains(&advice))
     });
+    let error = cluster.fails("cluster recover --all --accept-loss --lost 9 --dry-run", 1);
+    assert!(error.contains("node 9 in --lost does not exist"), "{error}");
+
     for last in ["--dry-run", "--yes"] {
         let arguments = ["cluster", "recover", "--all", "--accept-loss", "--lost", &node, last];
         wait::until(&format!("{last} lists the partition"), || {

@@ -19,7 +19,10 @@ fn cluster_recover_keeps_the_uploaded_records_without_any_replica() {
     fs::rename(site.path("store"), site.path("unmounted")).unwrap();
     fs::create_dir(site.path("store")).unwrap();
     broker.restart().unwrap();
-    assert_stderr(&cluster, "cluster recover orders:0 --accept-loss --yes", 0, "uploaded records are kept");
+    let recovered = cluster.run("cluster recover orders:0 --accept-loss --yes --timeout 3s");
+    for text in ["uploaded records are kept", "has no leader yet", "waiting for the remote store"] {
+        assert!(recovered.code == 4 && recovered.stderr.contains(text), "{recovered:?}");
+    }
     wait_for_stdout(&cluster, "cluster health", "waiting for the remote store");
     fs::rename(site.path("unmounted"), site.path("store")).unwrap();
     cluster.wait_until_healthy();
