@@ -71,10 +71,10 @@ pub const SKIP_LOST_WAIT_MS: u64 = 25_000;
 /// How often it checks meanwhile.
 pub const SKIP_LOST_CHECK_MS: u64 = 50;
 
-/// How long `AcceptLoss` waits for a recovery before the client must repeat it. The CLI divides its 10 s among the brokers.
-pub const LOSS_RECOVERY_WAIT_MS: u64 = 1_000;
+/// How often `AcceptLoss` checks a recovery before the client must repeat it. The CLI divides its 10 s among the brokers.
+pub const LOSS_RECOVERY_CHECKS: usize = 4;
 
-/// How often it asks the replicas meanwhile.
+/// The pause between those checks.
 pub const LOSS_RECOVERY_CHECK_MS: u64 = 200;
 
 /// Threads that validate batches against schemas. Each holds one decompressed batch.

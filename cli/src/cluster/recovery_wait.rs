@@ -10,6 +10,7 @@ use caudal_client::{Admin, Error, Reason};
 use super::optional;
 use super::recover::GROUPS_TOPIC;
 use super::topic_partition::TopicPartition;
+use crate::clock;
 use crate::context::Context;
 use crate::failure::{Code, Failure};
 
@@ -34,7 +35,7 @@ impl Epochs {
 }
 
 fn is_over(context: &Context, began: Instant) -> bool {
-    began.elapsed() >= context.config.request_timeout.saturating_mul(TIMEOUTS)
+    clock::now() - began >= context.config.request_timeout.saturating_mul(TIMEOUTS)
 }
 
 /// Repeats a request while the replicas stop for a recovery, or its log is being completed.
@@ -42,7 +43,7 @@ pub(super) async fn repeat<T, F>(context: &Context, request: impl Fn() -> F) -> 
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let began = Instant::now();
+    let began = clock::now();
     loop {
         match request().await {
             Err(error) if error.reason() == Some(Reason::LeaderNotReady) && !is_over(context, began) => {}
@@ -59,7 +60,7 @@ pub(super) async fn finish(
     before: &Epochs,
     recovered: &[(TopicPartition, Recovery)],
 ) -> Result<(), Failure> {
-    let began = Instant::now();
+    let began = clock::now();
     let mut waiting: Vec<&TopicPartition> = recovered.iter().map(|(place, _)| place).collect();
     loop {
         // The recovery has happened, so a request that fails is no reason to stop.

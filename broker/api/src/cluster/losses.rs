@@ -11,11 +11,11 @@ use caudal_broker_log::{Acceptance, Losses, OffsetRange};
 use caudal_broker_state::{Topic, accepted_losses};
 use caudal_proto::{methods, v1};
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::lost_transactions;
 use crate::errors::{Failed, check_count, invalid};
-use crate::limits::{ITEMS_PER_REQUEST_MAX, LOSS_RECOVERY_CHECK_MS, LOSS_RECOVERY_WAIT_MS, LOSSES_QUERY_MS};
+use crate::limits::{ITEMS_PER_REQUEST_MAX, LOSS_RECOVERY_CHECK_MS, LOSS_RECOVERY_CHECKS, LOSSES_QUERY_MS};
 use crate::topics::locate;
 use crate::{Boxed, RequestContext};
 
@@ -107,18 +107,19 @@ async fn after_recovery(
     request: &v1::AcceptLossRequest,
     confirmed: &[OffsetRange],
 ) -> Result<(v1::DescribeLossesResponse, bool), Failed> {
-    let deadline = Instant::now() + Duration::from_millis(LOSS_RECOVERY_WAIT_MS);
     let mut is_recovering = request.effects.as_ref().is_some_and(|effects| effects.replaces_replicas);
-    loop {
+    let mut awaited = None;
+    for _ in 0..LOSS_RECOVERY_CHECKS {
         // The recovery changes the placement.
         let (topic, id) = context.named_partition(&request.topic, request.partition)?;
         checked_ranges(request, &topic)?;
+        awaited = topic.partitions[id.partition as usize].all().next().map(|(node, _)| node);
 
         match everywhere(context, &topic, id).await {
             Ok(found) if found.replaces_replicas => {
                 check_recovery_confirmed(&found, request, confirmed)?;
                 is_recovering = true;
-                recover(context, request, deadline).await?;
+                recover(context, &request.topic, request.partition).await.or_else(ignore_wait)?;
             }
             Ok(found) => {
                 // A client that sends no effects may be repeating a request whose recovery has begun.
@@ -130,23 +131,17 @@ async fn after_recovery(
                 if is_finished || !is_recovering {
                     return Ok((found, is_recovering));
                 }
-                if Instant::now() >= deadline && !found.silent_node_ids.is_empty() {
-                    let partition = format!("{}:{}", topic.name, id.partition);
-                    return Err(Refusal::Unheard { partition, node: NodeId(found.silent_node_ids[0]) }.into());
-                }
+                awaited = found.silent_node_ids.first().copied().map(NodeId).or(awaited);
             }
             // The new replicas are being opened, or the leader of a compacted partition is still asking them.
             Err(_) if is_recovering => {}
             Err(failed) => return Err(failed),
         }
-
-        if Instant::now() >= deadline {
-            let node = topic.partitions[id.partition as usize].all().next().map(|(node, _)| node);
-            let partition = format!("{}:{}", topic.name, id.partition);
-            return Err(Refusal::RecoveryWaits { partition, node: node.unwrap_or_default() }.into());
-        }
         sleep(Duration::from_millis(LOSS_RECOVERY_CHECK_MS)).await;
     }
+
+    let partition = format!("{}:{}", request.topic, request.partition);
+    Err(Refusal::RecoveryWaits { partition, node: awaited.unwrap_or_default() }.into())
 }
 
 /// Rejects a recovery whose effects the operator has not seen.
@@ -171,28 +166,16 @@ fn check_all_confirmed(lost: &[OffsetRange], confirmed: &[OffsetRange]) -> Resul
         .map_or(Ok(()), |range| Err(outdated(range, "are lost too")))
 }
 
-/// Requests the recovery until the replicas have stopped for it, or the deadline has passed.
-async fn recover(
-    context: &RequestContext,
-    request: &v1::AcceptLossRequest,
-    deadline: Instant,
-) -> Result<(), Failed> {
-    loop {
-        let Err(failed) = try_recovery(context, &request.topic, request.partition).await else {
-            return Ok(());
-        };
-        match failed.error().reason() {
-            // The leader has yet to report its damage, or another request has recovered the partition.
-            v1::Reason::MajorityIntact => return Ok(()),
-            v1::Reason::LeaderNotReady if Instant::now() < deadline => {}
-            _ => return Err(failed),
-        }
-        sleep(Duration::from_millis(LOSS_RECOVERY_CHECK_MS)).await;
+/// Ignores that the replicas have yet to stop, that the leader has yet to report its damage, or that another request was faster.
+fn ignore_wait(failed: Failed) -> Result<(), Failed> {
+    match failed.error().reason() {
+        v1::Reason::LeaderNotReady | v1::Reason::MajorityIntact => Ok(()),
+        _ => Err(failed),
     }
 }
 
 /// Recovers the partition, unless that would give up more than its damaged entries.
-async fn try_recovery(context: &RequestContext, topic: &str, partition: i32) -> Result<(), Failed> {
+async fn recover(context: &RequestContext, topic: &str, partition: i32) -> Result<(), Failed> {
     let request = |validate_only| v1::RecoverPartitionRequest {
         topic: topic.to_owned(),
         partition,
