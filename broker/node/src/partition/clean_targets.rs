@@ -88,6 +88,12 @@ impl CleanTargets {
         self.own.segments_start <= self.own.log_start.max(Offset(intact_to))
     }
 
+    /// Whether a follower has the first record that the log here lacks.
+    pub(super) fn has_missing_record(&self, follower: ReplicaId) -> bool {
+        let intact_to = self.reports.get(&follower).map_or(0, |report| report.intact_to);
+        self.own.missing.first().is_some_and(|missing| missing.first.0 < intact_to)
+    }
+
     /// What this replica's log should do.
     pub(super) fn order(&self, replica: &Replica) -> CleanOrder {
         let peer::Cleaning { scope, digest, .. } = self.targets;

@@ -101,7 +101,13 @@ impl Partition {
         shard: &mut ShardState,
     ) {
         let Some(live) = self.live() else { return };
-        let (first, next) = (Offset(range.first), Offset(range.next).min(live.stable()));
+        let first = Offset(range.first);
+        // A lost marker keeps its transaction open until the loss is accepted, and that needs this response.
+        let missing = live.clean_targets.as_ref().and_then(|targets| targets.own().missing.last());
+        let is_held_back = first >= live.stable() && missing.is_some_and(|missing| first <= missing.last);
+        let next =
+            Offset(range.next).min(if is_held_back { committed(&live.replica) } else { live.stable() });
+
         let output = if range.response {
             CleanOutput::Received { from, range }
         } else if first < next {
@@ -178,6 +184,11 @@ impl OpenReplica {
     /// The fields about compaction for a message from this replica.
     pub(super) fn cleaning_fields(&self) -> Option<Box<peer::Cleaning>> {
         self.clean_targets.as_ref().map(|targets| Box::new(targets.fields(&self.replica)))
+    }
+
+    /// Whether a follower has the first record that the log here lacks.
+    pub(super) fn has_missing_record(&self, follower: ReplicaId) -> bool {
+        self.clean_targets.as_ref().is_some_and(|targets| targets.has_missing_record(follower))
     }
 
     /// Whether a replica can serve the whole partition, as far as compaction is concerned.

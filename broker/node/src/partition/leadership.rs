@@ -323,9 +323,8 @@ impl LeaderView<'_> {
             return Step::Stay;
         }
         let is_unfit = shard.demotion.gives_up_leadership() || shard.unfit.contains(&self.node_of(here));
-        if !live.is_complete(here)
-            && let Some(next) = self.successor()
-        {
+        // Replicas that lack the same records would pass the leadership around for ever.
+        if let Some(next) = self.successor().filter(|next| live.has_missing_record(*next)) {
             return Step::HandOver(next);
         }
         // Another leader only helps if it has room, and most of the others do too.
