@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[1]
 PAGE = ROOT / "docs/reference/grpc.md"
 MARKER = "<!-- The rest is generated: change the .proto files, and run python3 .ci/grpc_reference.py -->\n"
 # What applications use comes first. The other files follow in alphabetical order.
-FIRST = ["stream", "record", "queue", "topic", "produce", "fetch", "group"]
+FIRST = ["stream", "read", "record", "queue", "topic", "produce", "fetch", "group"]
 
 # The parser knows only the syntax that the files use, and rejects any other line.
 IGNORED = re.compile(r'(syntax =|package|import|option go_package =|reserved) .*;')

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost_types::FileDescriptorSet;
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "access",
     "cluster",
     "error",
@@ -13,6 +13,7 @@ const FILES: [&str; 15] = [
     "metadata",
     "produce",
     "queue",
+    "read",
     "record",
     "schema",
     "statistics",

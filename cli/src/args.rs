@@ -102,7 +102,8 @@ pub(crate) enum Command {
     Topic(topic::Args),
     Cluster(cluster::Args),
     Produce(Box<produce::Args>),
-    Consume(consume::Args),
+    Consume(Box<consume::Args>),
+    Get(consume::get::Args),
     #[command(alias = "groups")]
     Group(group::Args),
     #[command(alias = "queues")]

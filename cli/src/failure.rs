@@ -24,6 +24,8 @@ pub(crate) enum Code {
     Partly = 4,
     /// `serve`: the disk failed.
     Disk = 5,
+    /// `get`: a key has no record.
+    NoRecord = 6,
     /// `serve`: a thread panicked. Rust programs end with this code then.
     Panicked = 101,
     /// `dev` with a command: the cluster has failed. This code and the next two are those of `env` and `timeout`.

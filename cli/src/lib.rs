@@ -121,6 +121,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Topic(args) => block_on(interruptible(topic::run(&context, args))),
         Command::Cluster(args) if args.handles_signals() => block_on(cluster::run(&context, args)),
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
+        Command::Get(args) => block_on(interruptible(consume::get::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
         Command::Queue(args) => block_on(interruptible(queue::run(&context, args))),
         Command::Schema(args) => block_on(interruptible(schema::run(&context, args))),
@@ -132,7 +133,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Backup(args) => block_on(interruptible(backup::run(&context, args))),
         Command::Remote(args) => block_on(interruptible(remote::run(&context, args))),
         // These commands handle signals themselves: they report how far they got, or clean up.
-        Command::Consume(args) => block_on(consume::run(&context, args)),
+        Command::Consume(args) => block_on(consume::run(&context, *args)),
         Command::Produce(args) => block_on(produce::run(&context, *args)),
         Command::Bench(args) => block_on(bench::run(&context, args)),
     }

@@ -17,6 +17,9 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const LOOKUP_AGE_MAX: Duration = Duration::from_secs(30);
 /// How long one request may take, including retries.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// After this time without a response, a read by key resumes at another broker. An idle one gets a response every five seconds.
+pub(crate) const READ_SILENCE_MAX: Duration = Duration::from_secs(15);
 /// How long a record may remain unacknowledged, including retries; like Kafka's `delivery.timeout.ms`.
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a batch waits for more records: less than a network round trip, but enough to fill batches.

@@ -212,6 +212,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::NoMove
         | Reason::CannotRemoveNode
         | Reason::MajorityIntact
+        | Reason::ScanLimit
         | Reason::InvalidGroupId
         | Reason::NotAssigned
         | Reason::GroupNotEmpty
@@ -234,6 +235,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::UnknownQueue
         | Reason::UnknownSubject
         | Reason::UnknownSchema
+        | Reason::UnknownKey
         | Reason::UnknownGroup => ErrorKind::NotFound,
         Reason::TopicExists | Reason::UserExists | Reason::QueueExists => ErrorKind::Exists,
         Reason::TlsRequired | Reason::NotAuthenticated | Reason::NotAllowed => ErrorKind::Denied,

@@ -51,6 +51,8 @@
 //! | to | see |
 //! |---|---|
 //! | connect with credentials, or before the cluster is up | [`Profile`], [`ClientBuilder`], [`ClientBuilder::wait_for_cluster`] |
+//! | read the latest record of a key, or its history | [`Client::get`], [`Client::history`] |
+//! | keep the latest value of each key in memory, with the feature `schemas` | `Client::table` |
 //! | shut down gracefully | [`Control`] |
 //! | serve a readiness probe or metrics | [`Status`] |
 //! | handle several records at a time | [`Consumer::handle_concurrently`] |
@@ -84,7 +86,7 @@
 
 // These modules make decisions and do no input or output; time and random numbers are arguments: `batcher`, `partitioner`,
 // `partition_queue`, `sequence`, `retry`, `metadata`, `cursor`, `membership`, `commits`. These modules do the input and
-// output: `client`, `connection`, `security`, `producer/`, `consumer/`, `queue/`, `transaction/`, `admin`, `offsets`.
+// output: `client`, `connection`, `security`, `producer/`, `consumer/`, `queue/`, `transaction/`, `admin`, `offsets`, `keys`.
 mod admin;
 pub mod administration;
 mod alarm;
@@ -104,6 +106,7 @@ mod error;
 mod group;
 mod health;
 mod incoming;
+mod keys;
 mod lookup;
 mod membership;
 mod metadata;
@@ -137,6 +140,9 @@ pub use control::Control;
 pub use delivery::{BatchReceipt, Deliveries, Delivery, Receipt, Replica, SendAllError};
 pub use error::{Error, ErrorKind};
 pub use group::{Assignor, GroupConfig, NewOffset, Subscription};
+#[cfg(feature = "schemas")]
+pub use keys::Table;
+pub use keys::{ReadBatch, TopicReader, TopicReaderBuilder, VersionedRecord};
 pub use producer::{Producer, ProducerBuilder, TrySendError};
 pub use queue::{Confirmation, QueueMessage, QueueReceiver, QueueReceiverBuilder};
 pub use record::{Header, NewHeader, NewRecord, Record};

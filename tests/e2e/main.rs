@@ -31,6 +31,7 @@ mod identity;
 mod import;
 mod journal;
 mod kafka;
+mod keys;
 mod kinesis;
 mod migrate;
 mod produce;

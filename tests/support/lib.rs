@@ -22,6 +22,7 @@ pub mod import;
 pub mod jobs;
 pub mod journal;
 pub mod kafka;
+pub mod keys;
 pub mod kinesis;
 pub mod load;
 pub mod login;

@@ -87,6 +87,7 @@ guides! {
     growing,
     grpc,
     http,
+    keys,
     kinesis,
     lake,
     migration,

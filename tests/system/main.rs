@@ -37,6 +37,7 @@ mod identity;
 mod import;
 mod journal;
 mod kafka;
+mod keys;
 mod kill;
 mod kinesis;
 mod last_copies;

@@ -28,6 +28,7 @@ const LAYERS: &[&str] = &[
     "relay",
     "webhooks",
     "transactions",
+    "reads",
     "statistics",
     "groups",
     "extension",

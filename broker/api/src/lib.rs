@@ -11,6 +11,7 @@
 //! | [`admin`] | create, alter and delete topics, users, keys and ACLs |
 //! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time, trim |
 //! | [`relay`] | produce, fetch and find offsets in partitions that other brokers lead |
+//! | [`reads`] | get the latest record of a key, read a key's history or a whole topic |
 //! | [`webhooks`] | verify and store a signed delivery |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
 //! | [`schemas`] | register, find, delete, configure, export, import |
@@ -40,6 +41,7 @@ pub mod extension;
 pub mod groups;
 pub mod limits;
 pub mod listener;
+pub mod reads;
 pub mod records;
 pub mod redirect;
 pub mod relay;

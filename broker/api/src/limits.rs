@@ -472,3 +472,51 @@ pub const ACKNOWLEDGED_WAIT_MS: u64 = 2_000;
 
 /// The least time between two log messages about certificates, or about OIDC tokens, that authenticate no user.
 pub const SUBJECT_LOG_MS: u64 = 10_000;
+
+/// Keys in one `Get`.
+pub const GET_KEYS_MAX: usize = 1_000;
+
+/// Their total size. Every leader receives all of them.
+pub const GET_KEY_BYTES_MAX: usize = 1024 * 1024;
+
+/// The records in the response to a `Get`.
+pub const GET_BYTES_MAX: usize = FETCH_BYTES_MAX;
+
+/// What one broker scans for a `Get`, after decompression.
+pub const GET_SCAN_BYTES_MAX: usize = 1024 * 1024 * 1024;
+
+/// The same in time. It is well below [`RELAY_MS`], so that the client learns of the limit, and not of a timeout.
+pub const GET_SCAN_MS: u64 = 10_000;
+
+/// What one broker scans for a `Read` before it reports its progress.
+pub const SCAN_STEP_BYTES: usize = 32 * 1024 * 1024;
+
+/// The same in time.
+pub const SCAN_STEP_MS: u64 = 500;
+
+/// The records that such a step returns. The last one may exceed it. It fits the reserve for responses.
+pub const SCAN_PAGE_BYTES: usize = REDUCED_FETCH_BYTES;
+
+/// The batches that a scan reads from the log at a time.
+pub const SCAN_READ_BYTES: usize = 256 * 1024;
+
+/// The offsets in the first window of a backward scan. Later windows grow, so a recent record is cheap to find.
+pub const SCAN_WINDOW_OFFSETS: i64 = 256;
+
+/// A backward scan abandons a larger window for a smaller one, because it can stop only between windows.
+pub const SCAN_WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// How long a `Read` waits for new records before it sends an empty response.
+pub const SCAN_WAIT_MS: u64 = 5_000;
+
+/// How long a `Read` scans without a match before it sends its cursor.
+pub const READ_PROGRESS_MS: u64 = 1_000;
+
+/// The records in one response of a `Read`. The last one may exceed it; gRPC clients accept 4 MiB by default.
+pub const READ_RESPONSE_BYTES: usize = 1024 * 1024;
+
+/// The records that a `Read` holds to merge partitions by timestamp. Beyond this, it sends them without waiting.
+pub const READ_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The pause between two checks of whether a committed transaction has its markers, which usually take one commit.
+pub const COMMIT_POLL_MS: u64 = 2;

@@ -393,6 +393,14 @@ pub enum Refusal {
         /// Names the object.
         why: String,
     },
+    /// A read by key has stopped before its result was certain.
+    #[error(
+        "cannot find the latest records in topic {topic}: the scan has reached its limit of {limit}; {advice}"
+    )]
+    ScanLimit { topic: String, limit: String, advice: &'static str },
+    /// The key has no record, or its latest record is a tombstone.
+    #[error("topic {topic} has no record with key {key:?}")]
+    UnknownKey { topic: String, key: String },
     /// A request to the store of tiered topics has failed.
     #[error("the remote store is unavailable: {why}")]
     RemoteUnavailable {

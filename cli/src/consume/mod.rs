@@ -5,8 +5,10 @@ mod decode;
 mod document;
 mod ends;
 mod exec;
+pub(crate) mod get;
 mod growth;
 mod held;
+mod key;
 mod last;
 mod member;
 mod orphans;
@@ -18,6 +20,7 @@ mod reader;
 mod reason;
 mod script;
 
+use std::ffi::OsString;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -40,6 +43,8 @@ const EXAMPLES: &str = r"Examples:
   caudal consume orders returns -g billing
   caudal consume 'orders-.*' --regex -g billing -e
   caudal consume orders --decode
+  caudal consume rentals --key r-17 -e
+  caudal consume positions --key car-42 --newest-first -n 10
   caudal consume --queue jobs
   caudal consume --queue jobs --exec ./resize.sh
   caudal consume --queue jobs -f '%v\n' --exec 'while read -r job; do ./run.sh $job || exit; done'
@@ -66,6 +71,16 @@ pub(crate) struct Args {
     /// Consume only this partition; can be repeated [default: all]
     #[arg(short, long = "partition", value_name = "P", value_delimiter = ',', conflicts_with = "group")]
     partitions: Vec<i32>,
+    /// Print only the records with this key, from all partitions of one topic; the brokers do the filtering
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    #[arg(conflicts_with_all = ["partitions", "group", "regex", "skip_deleted", "queue", "isolation"])]
+    key: Option<OsString>,
+    /// The value of --key is base64-encoded, as in the JSON output of binary keys
+    #[arg(long, requires = "key", conflicts_with_all = ["partitions", "group", "queue", "isolation"])]
+    base64_key: bool,
+    /// With --key, print the newest record first, and exit after the oldest
+    #[arg(long, requires = "key", conflicts_with_all = ["offset", "partitions", "group", "queue", "isolation"])]
+    newest_first: bool,
     /// Join this consumer group and commit the offsets of printed records
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
@@ -127,24 +142,10 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         let names = args.topics.iter().flat_map(|names| names.split(',')).filter(|name| !name.is_empty());
         args.topics = names.map(str::to_owned).collect();
     }
-    let form = match args.format.clone() {
-        Some(RecordForm::Letters(_)) if args.embed_json => {
-            return Err(Failure::usage("--embed-json cannot be used with a format string: omit --format"));
-        }
-        _ if args.embed_json => RecordForm::EmbeddedJson,
-        Some(form) => form,
-        None if args.exec.is_some() => RecordForm::Letters(Printer::new("%v").map_err(Failure::usage)?),
-        None if context.json => RecordForm::Json,
-        None => RecordForm::Letters(Printer::new(r"%v\n").map_err(Failure::usage)?),
-    };
-    // Any other constant text counts records, which is harmless only if they can be read again.
-    let consumes = args.group.is_some() || args.queue.is_some();
-    if matches!(&form, RecordForm::Letters(printer) if printer.is_word() || (consumes && !printer.has_field()))
-    {
-        return Err(Failure::usage(
-            "--format has no field of the record, such as its value or offset: use json, or '%v\\n'",
-        ));
-    }
+    // The input of a command is the bare value, even with --json.
+    let (is_json, default) = if args.exec.is_some() { (false, "%v") } else { (context.json, r"%v\n") };
+    let form = RecordForm::choose(args.format.clone(), args.embed_json, is_json, default)?;
+    form.check(args.group.is_some() || args.queue.is_some())?;
     let form = match (form, &args.null) {
         (RecordForm::Letters(printer), Some(text)) => RecordForm::Letters(printer.with_null(text)),
         (form, _) => form,
@@ -160,13 +161,20 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     if let Some(name) = &args.queue {
         return queue::run(context, &args, name, output).await;
     }
-    match &args.group {
-        None => tokio::select! {
-            outcome = interruptible(partitions::run(context, &args, output)) => outcome,
-            nobody_reads = reader::gone() => Err(nobody_reads),
-        },
+    if let Some(group) = &args.group {
         // It leaves the group before it ends.
-        Some(group) => member::run(context, &args, group, output).await,
+        return member::run(context, &args, group, output).await;
+    }
+
+    let reading = async {
+        match &args.key {
+            Some(key) => key::run(context, &args, key, output).await,
+            None => partitions::run(context, &args, output).await,
+        }
+    };
+    tokio::select! {
+        outcome = interruptible(reading) => outcome,
+        nobody_reads = reader::gone() => Err(nobody_reads),
     }
 }
 
@@ -179,6 +187,37 @@ pub(crate) enum RecordForm {
     EmbeddedJson,
     /// By a format.
     Letters(Printer),
+}
+
+impl RecordForm {
+    /// The form that `--format`, `--embed-json` and `--json` select, or else the format string `default`.
+    fn choose(
+        format: Option<RecordForm>,
+        embeds_json: bool,
+        is_json: bool,
+        default: &str,
+    ) -> Result<RecordForm, Failure> {
+        match format {
+            Some(RecordForm::Letters(_)) if embeds_json => {
+                Err(Failure::usage("--embed-json cannot be used with a format string: omit --format"))
+            }
+            _ if embeds_json => Ok(RecordForm::EmbeddedJson),
+            Some(form) => Ok(form),
+            None if is_json => Ok(RecordForm::Json),
+            None => Printer::new(default).map(RecordForm::Letters).map_err(Failure::usage),
+        }
+    }
+
+    /// Rejects a mistyped format. Any other constant text counts records, which is harmless unless the command `consumes` them.
+    fn check(&self, consumes: bool) -> Result<(), Failure> {
+        if matches!(self, RecordForm::Letters(printer) if printer.is_word() || (consumes && !printer.has_field()))
+        {
+            return Err(Failure::usage(
+                "--format has no field of the record, such as its value or offset: use json, or '%v\\n'",
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl FromStr for RecordForm {

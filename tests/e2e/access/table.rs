@@ -8,6 +8,7 @@ use caudal_kafka::messages::*;
 use caudal_kafka::{Api, ErrorCode, Output, read_response};
 use caudal_tests::access::queues::{QUEUE, creation, on_queue, receive};
 use caudal_tests::kafka::client::{fetch_request, produce_request};
+use caudal_tests::keys;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::*;
@@ -94,6 +95,7 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
     let sends = [Open(Default::default()), Send(send)]
         .map(|message| with!(v1::ProduceStreamRequest { message: message }));
     let fetched = with!(v1::FetchItem { topic: named(TOPIC), partition: 0 });
+    let scanned = with!(v1::ScanItem { topic: named(TOPIC), partition: 0 });
     let at = with!(v1::ListOffsetsItem {
         topic: named(TOPIC),
         partition: 0,
@@ -108,6 +110,9 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
         call("InitProducer", &write, ()),
         call("Fetch", &read, with!(v1::FetchRequest { items: [fetched] })),
         stream("FetchStream", &read, &subscribe(&[TOPIC])),
+        call("Get", &read, keys::get_request(TOPIC, "key")),
+        call("Read", &read, keys::whole_topic()),
+        call("Scan", &read, with!(v1::ScanRequest { items: [scanned], mode: v1::ScanMode::Forward })),
         call("ListOffsets", &describe, with!(v1::ListOffsetsRequest { items: [at] })),
         call("GetMetadata", &describe, with!(v1::GetMetadataRequest { topics: [named(TOPIC)] })),
         call("ListTopics", &describe, ()),

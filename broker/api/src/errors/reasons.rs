@@ -85,6 +85,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::DataDamaged { .. } | Refusal::LossAccepted { .. } | Refusal::ObjectDamaged { .. } => {
             (Reason::DataDamaged, Operator)
         }
+        Refusal::ScanLimit { .. } => (Reason::ScanLimit, Wrong),
+        Refusal::UnknownKey { .. } => (Reason::UnknownKey, Wrong),
         Refusal::RemoteUnavailable { .. } => (Reason::RemoteUnavailable, Again),
         Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } | Refusal::HeldByQueue { .. } => {
             (Reason::DiskFull, Again)
@@ -231,7 +233,9 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::KeyRequired { topic, record, .. } => {
             values([("topic", topic as &dyn ToString), ("record", record)])
         }
+        Refusal::ScanLimit { topic, limit, .. } => values([("topic", topic), ("limit", limit)]),
         Refusal::DeleteNotInPolicy { topic }
+        | Refusal::UnknownKey { topic, .. }
         | Refusal::ValidationUnavailable { topic }
         | Refusal::ImportMode { topic }
         | Refusal::NotImporting { topic, .. } => values([("topic", topic)]),

@@ -23,6 +23,7 @@ mod producers;
 mod read_ahead;
 pub(crate) mod reading;
 mod rejections;
+pub(crate) mod scan;
 mod stream;
 mod tiered;
 mod trim;

@@ -7,7 +7,7 @@ use caudal_proto::v1::{self, PartitionError, Reason, TopicRef};
 
 use crate::RequestContext;
 use crate::errors::{Failed, Refusal, partition_error};
-use crate::records::list_offsets;
+use crate::records::{list_offsets, scan};
 use crate::remote::{Leaders, Policy, Repeat};
 use crate::topics::locate;
 
@@ -122,6 +122,24 @@ impl Item for v1::ListOffsetsItem {
 
     fn failed(&self, error: PartitionError) -> Self::Outcome {
         list_offsets::failed(self, error)
+    }
+}
+
+impl Item for v1::ScanItem {
+    type Outcome = v1::ScanResult;
+
+    const REPEAT: Repeat = Repeat::OnNewLeader;
+
+    fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>) {
+        (&mut self.topic, self.partition)
+    }
+
+    fn error(outcome: &Self::Outcome) -> Option<&PartitionError> {
+        outcome.error.as_ref()
+    }
+
+    fn failed(&self, error: PartitionError) -> Self::Outcome {
+        scan::failed(error)
     }
 }
 

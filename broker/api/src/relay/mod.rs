@@ -1,4 +1,4 @@
-//! Serves fetches, offset lookups and writes for any partition, by calling the partitions' leaders for the caller.
+//! Serves fetches, scans, offset lookups and writes for any partition, by calling the partitions' leaders for the caller.
 //!
 //! # Invariants
 //! * This broker checks the caller's permission first and its login before each attempt. The leader checks the permission again.
@@ -6,6 +6,7 @@
 //! * A write is repeated only if it is certain that it was not appended.
 
 mod items;
+mod scans;
 pub(crate) mod split;
 
 use std::collections::BTreeSet;

@@ -71,7 +71,9 @@ impl Connections {
     ) -> Boxed<'a, Result<Bytes, Failed>> {
         Box::pin(async move {
             let traffic = match call.method {
-                it if it == methods::FETCH.info || it == methods::PRODUCE.info => Traffic::Records,
+                it if [methods::FETCH.info, methods::PRODUCE.info, methods::SCAN.info].contains(&it) => {
+                    Traffic::Records
+                }
                 it if it == methods::COORDINATE_QUEUE.info => Traffic::Queues(shard),
                 _ => Traffic::Requests,
             };

@@ -31,6 +31,7 @@ mod own_body;
 mod produce;
 mod produce_stream;
 mod publish;
+mod read;
 mod reflection;
 mod rest;
 mod row;

@@ -108,6 +108,9 @@ pub const HTTP_RECORDS_MAX: usize = 1000;
 /// Records that an HTTP request reads unless it says otherwise.
 pub const HTTP_RECORDS_DEFAULT: usize = 100;
 
+/// After this time, a page of a key's history is sent although it is not full. Proxies often wait for 30 s or 60 s.
+pub const HTTP_HISTORY_MS: u64 = 10_000;
+
 /// A response ends with the record that exceeds this size.
 pub const HTTP_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 

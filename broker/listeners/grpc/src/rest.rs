@@ -12,10 +12,10 @@ mod webhooks;
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::access::{ClientConnection, Needs, Operation};
 use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::listener::{GrpcMethod, RestCall};
-use serde_json::json;
+use serde_json::{Value, json};
 use tonic::body::Body;
 use tonic::codegen::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
 use tonic::codegen::http::request::Parts;
@@ -23,6 +23,7 @@ use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Request, Response, St
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
+use self::records::KeyRead;
 use crate::extensions::Extensions;
 use crate::limits::{HTTP2_HEADERS_BYTES_MAX, JSON_GROWTH};
 use crate::status::status;
@@ -73,14 +74,17 @@ async fn route(
         extensions.route(&call.path).map(|route| (route.counter, route.method, call))
     };
     let own = records::call(&head).map(|(method, call)| (counted::method(&call.path), method, call));
-    let (counter, result) = match own.or_else(of_extension) {
-        Some((counter, method, call)) => {
-            (counter, serve(context, hosts, method, call, &head, &mut body).await)
+    let (counter, result) = match (KeyRead::of(&head), own.or_else(of_extension)) {
+        (Some(read), _) => {
+            (counted::method(read.method().path), Box::pin(serve_key_read(context, hosts, read, &head)).await)
         }
-        None => {
+        (None, Some((counter, method, call))) => {
+            (counter, serve(context, hosts, method, call, &head, &mut body).await.map(response))
+        }
+        (None, None) => {
             let request = shown(&format!("{} {}", head.method, head.uri.path()));
-            let advice = "this port serves gRPC, GET and POST /v1/topics/TOPIC/records, and Pub/Sub's REST API; \
-                          the console and the metrics are at http.listen";
+            let advice = "this port serves gRPC, GET and POST /v1/topics/TOPIC/records, GET /v1/topics/TOPIC/keys/KEY, \
+                          and Pub/Sub's REST API; the console and the metrics are at http.listen";
             (METHODS.len() - 1, Err(Status::not_found(format!("{request} is not a method: {advice}"))))
         }
     };
@@ -89,7 +93,7 @@ async fn route(
     if result.is_err() && head.version != Version::HTTP_2 {
         body::discard(body).await;
     }
-    result.map_or_else(|status| reject(context, &head, &status), response)
+    result.unwrap_or_else(|status| reject(context, &head, &status))
 }
 
 /// The response to a failed request. A request to write records is also logged, and may be asked for a password.
@@ -109,6 +113,33 @@ fn reject(context: &RequestContext, head: &Parts, status: &Status) -> Response<B
     response
 }
 
+/// Checks a request's headers and its caller's login. Returns the caller's handle and connection.
+async fn begin<'a>(
+    context: &RequestContext,
+    hosts: &[String],
+    needs: Needs,
+    head: &'a Parts,
+) -> Result<(RequestContext, &'a Arc<ClientConnection>), Status> {
+    let rejected = |refusal| status(&refusal);
+    let client = head.extensions.get::<Arc<ClientConnection>>();
+    let client = client.ok_or_else(|| Status::internal("the request has no connection"))?;
+    let header_bytes = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
+    check_count("bytes of headers", header_bytes, HTTP2_HEADERS_BYTES_MAX as usize).map_err(rejected)?;
+    browsers::reject(head, client.is_encrypted(), hosts)?;
+    Ok((context.begin_request(client, needs, &head.headers).await.map_err(rejected)?, client))
+}
+
+async fn serve_key_read(
+    context: &RequestContext,
+    hosts: &[String],
+    read: KeyRead<'_>,
+    head: &Parts,
+) -> Result<Response<Body>, Status> {
+    let (context, client) = begin(context, hosts, Needs::Topic(Operation::Read), head).await?;
+    context.slot().inspect(|slot| slot.used());
+    read.serve(&context, client, head).await
+}
+
 async fn serve(
     context: &RequestContext,
     hosts: &[String],
@@ -118,12 +149,7 @@ async fn serve(
     body: &mut Body,
 ) -> Result<Body, Status> {
     let rejected = |refusal| status(&refusal);
-    let client = head.extensions.get::<Arc<ClientConnection>>();
-    let client = client.ok_or_else(|| Status::internal("the request has no connection"))?;
-    let header_bytes = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    check_count("bytes of headers", header_bytes, HTTP2_HEADERS_BYTES_MAX as usize).map_err(rejected)?;
-    browsers::reject(head, client.is_encrypted(), hosts)?;
-    let context = context.begin_request(client, method.needs, &head.headers).await.map_err(rejected)?;
+    let (context, client) = begin(context, hosts, method.needs, head).await?;
     let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
     let (sending, bytes_max) = (context.watch_progress(client), JSON_GROWTH * method.request_bytes_max);
     let encoding = header(&head.headers, "content-encoding");
@@ -135,10 +161,15 @@ async fn serve(
     }
     let json = (call.serve)(context.clone(), json).await?;
     slot.holds(0).map_err(rejected)?;
+    Ok(json_body(&context, client, json))
+}
+
+/// A body that counts against its client until it is sent.
+fn json_body(context: &RequestContext, client: &Arc<ClientConnection>, json: Vec<u8>) -> Body {
+    let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
     // The response to a write has not waited for memory, and can be far larger than its request.
     slot.shrinks_to(json.len());
-    let reading = context.watch_progress(client);
-    Ok(Body::new(body::Pieces::new(json.into(), slot, reading)))
+    Body::new(body::Pieces::new(json.into(), slot, context.watch_progress(client)))
 }
 
 /// Empty if it is missing or not ASCII.
@@ -159,8 +190,8 @@ fn response(json: Body) -> Response<Body> {
     response
 }
 
-/// An error in the format of Google's APIs.
-pub(crate) fn failure(status: &Status) -> Response<Body> {
+/// An error in the format of Google's APIs, with its HTTP status.
+fn error_document(status: &Status) -> (StatusCode, Value) {
     let (code, name) = match status.code() {
         Code::InvalidArgument | Code::OutOfRange => (StatusCode::BAD_REQUEST, "INVALID_ARGUMENT"),
         Code::FailedPrecondition => (StatusCode::BAD_REQUEST, "FAILED_PRECONDITION"),
@@ -183,7 +214,12 @@ pub(crate) fn failure(status: &Status) -> Response<Body> {
             "metadata": info.metadata,
         }]);
     }
-    let mut response = response(Body::new(format!("{}\n", json!({"error": error}))));
+    (code, json!({"error": error}))
+}
+
+pub(crate) fn failure(status: &Status) -> Response<Body> {
+    let (code, document) = error_document(status);
+    let mut response = response(Body::new(format!("{document}\n")));
     *response.status_mut() = code;
     if code == StatusCode::UNAUTHORIZED {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(BEARER_CHALLENGE));

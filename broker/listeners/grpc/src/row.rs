@@ -107,6 +107,25 @@ where
     Row { path: method.info.path, needs, returns_records: false, is_supervised: false, handler }
 }
 
+/// A method with one request, and a stream of responses.
+pub(crate) fn server_stream<Q: Message + Default + 'static, R: Message + 'static, S>(
+    method: Method<Q, Streaming<R>>,
+    needs: Needs,
+    open: fn(Request<Q>) -> Reply<S>,
+) -> Row
+where
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let service = service_fn(move |request| ready(open(request)));
+    let serve = move |request: http::Request<Body>| -> Serving {
+        Box::pin(
+            async move { Ok(limited(ProstCodec::<R, Q>::new()).server_streaming(service, request).await) },
+        )
+    };
+    let handler = Handler::Stream(Box::new(serve));
+    Row { path: method.info.path, needs, returns_records: false, is_supervised: false, handler }
+}
+
 /// A stream that supervises itself: see [`Row::is_supervised`].
 pub(crate) fn supervised<Q: Message + Default + 'static, R: Message + 'static, S>(
     method: Method<Streaming<Q>, Streaming<R>>,

@@ -37,11 +37,13 @@ fn code(reason: Reason) -> Code {
         | Reason::UnknownPartition
         | Reason::UnknownNode
         | Reason::UnknownUser
+        | Reason::UnknownKey
         | Reason::UnknownGroup => Code::NotFound,
         Reason::MoveUnderWay
         | Reason::NoMove
         | Reason::MajorityIntact
         | Reason::OldBroker
+        | Reason::ScanLimit
         | Reason::CannotRemoveNode
         | Reason::ProducerUnknown
         | Reason::ProducerFenced

@@ -53,6 +53,8 @@ fn samples() -> Vec<Refusal> {
         Refusal::MessageTooLarge { topic: topic(), size: 2, limit: 1 },
         Refusal::InvalidTimestamp { timestamp_ms: 2, now_ms: 1 },
         Refusal::TransactionsUnsupported,
+        Refusal::ScanLimit { topic: "t".into(), limit: "10 s".into(), advice: "compact the topic" },
+        Refusal::UnknownKey { topic: "t".into(), key: "k".into() },
         Refusal::KeyRequired { topic: "t".into(), record: 0, further: Vec::new() },
         Refusal::SchemaViolation {
             topic: "t".into(),

@@ -16,8 +16,8 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 
-use crate::row::{Row, Serving, stream, supervised, unary, with_headers};
-use crate::{access, consume, fetch, groups, produce, publish, reflection, transactions};
+use crate::row::{Row, Serving, server_stream, stream, supervised, unary, with_headers};
+use crate::{access, consume, fetch, groups, produce, publish, read, reflection, transactions};
 
 static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     vec![
@@ -30,6 +30,9 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         with_headers(FETCH, Topic(Read), fetch::fetch).returning_records(),
         stream(FETCH_STREAM, Topic(Read), fetch::fetch_stream).returning_records(),
         with_headers(LIST_OFFSETS, Topic(Describe), fetch::list_offsets),
+        with_headers(GET, Topic(Read), read::get).returning_records(),
+        server_stream(READ, Topic(Read), read::read).returning_records(),
+        unary(SCAN, Topic(Read), async |api, it| api.scan_partitions(it).await).returning_records(),
         // Topics.
         unary(GET_METADATA, Topic(Describe), async |api, it| api.metadata(it).await),
         unary(CREATE_TOPICS, Topic(Create), async |api, it| api.create_topics(it).await),

@@ -234,6 +234,13 @@ impl Reader {
         )
     }
 
+    /// Compaction has removed no record in favour of one at this offset or a later one.
+    pub fn superseded_to(&self) -> Offset {
+        let layout = self.shared().clean.layout();
+        let ends = summaries(&layout).map(|summary| summary.mapped_to.max(summary.clean_to));
+        Offset(ends.max().unwrap_or(0))
+    }
+
     /// The offsets that cannot be read because of damage, and those of them that no responding replica has.
     pub fn damaged_and_lost(&self) -> (Vec<OffsetRange>, Vec<OffsetRange>) {
         let shared = self.shared();

@@ -5,12 +5,12 @@ use caudal_proto::v1::seek_group_request::To;
 
 use super::*;
 
-/// A broker serves these itself, or redirects the client. `CoordinateQueue` carries the other methods of queues, and `Publish` and
-/// `Consume` consist of other methods.
+/// A broker serves these itself, or redirects the client. `CoordinateQueue` carries the other methods of queues, and `Publish`,
+/// `Consume` and `Read` consist of other methods. `Scan` is the part of `Get` that a leader serves.
 pub(super) const NEVER_FORWARDED: &str = "
     Authenticate ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity ExportCredentials
     DescribeCluster ListPartitions ListTopics GetTopicAnnotations ListImports Import FetchStream ProduceStream
-    FindCoordinator ConsumerSession Publish Consume CoordinateQueue
+    FindCoordinator ConsumerSession Publish Consume Read Scan CoordinateQueue
     FindTransactionCoordinator InitTransactions ProduceInTransaction CommitOffsetsInTransaction EndTransaction
     FetchStableOffsets CoordinateSchemas DescribeKafkaSettings";
 
@@ -75,6 +75,7 @@ fn on_topics() -> Vec<Case> {
         case(PRODUCE, produce(WRITTEN)),
         case(INIT_PRODUCER, Default::default()).repeatable(),
         case(FETCH, with!(v1::FetchRequest { items: [fetch] })),
+        case(GET, caudal_tests::keys::get_request(READ, "key")),
         case(LIST_OFFSETS, with!(v1::ListOffsetsRequest { items: [lookup] })),
         case(GET_METADATA, v1::GetMetadataRequest { topics: vec![named(ABSENT)] })
             .rejected(Reason::UnknownTopic),

@@ -1,7 +1,10 @@
 //! `POST` and `GET /v1/topics/TOPIC/records`: writes and reads JSON, as `Produce` and `Fetch` do for gRPC clients.
 
+mod by_key;
 mod documents;
+mod events;
 mod headers;
+mod json;
 mod prepared;
 mod read;
 mod request;
@@ -18,6 +21,7 @@ use tonic::Status;
 use tonic::codegen::http::Method;
 use tonic::codegen::http::request::Parts;
 
+pub(super) use self::by_key::KeyRead;
 use self::request::Request;
 use crate::limits::{HTTP_POST_BYTES_MAX, JSON_GROWTH};
 use crate::status::for_http;

@@ -7,17 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, invalid, partition_error};
-use caudal_broker_api::schemas::RecordReader;
 use caudal_broker_api::topics::{Topic, partition_id, topic_id_bytes, topic_ref};
-use caudal_display::json_text::embeddable;
-use caudal_display::record::Document;
 use caudal_display::units::parse_duration;
-use caudal_proto::batch::{self, Header, Record};
+use caudal_proto::batch::{self, Header};
 use caudal_proto::v1::{self, PartitionError};
-use caudal_schema::{JsonForm, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 use serde_json::json;
 use tonic::Status;
 
+use super::json::{Entry, Writer};
 use super::{Query, failed};
 use crate::limits::{
     HTTP_BODY_BYTES_MAX, HTTP_RECORDS_DEFAULT, HTTP_RECORDS_MAX, INFLATE_BYTES_MAX, RELAY_MS,
@@ -32,7 +29,7 @@ const FETCH_BYTES: u32 = 1024 * 1024;
 
 /// The records of a response, and the offset of the next request.
 struct Page {
-    records: Vec<Record>,
+    records: Vec<Entry>,
     next_offset: i64,
 }
 
@@ -60,23 +57,22 @@ pub(super) async fn serve(context: RequestContext, name: String, query: String) 
     }
     let page =
         context.offload(move || page(&result, offset, limit)).await.map_err(failed)?.map_err(for_http)?;
-    let ids: Vec<_> = page
-        .records
-        .iter()
-        .flat_map(parts)
-        .flatten()
-        .filter_map(|(bytes, header)| RecordReader::frame(&bytes, header.as_deref()).map(|frame| frame.id))
-        .collect();
-    let reader = context.record_reader(&topic, &ids).await;
-    context.offload(move || response(&reader, (&topic, partition), page, end_offset)).await.map_err(failed)
+    let writer = Writer::new(&context, &topic, &page.records).await;
+    context.offload(move || response(writer, page, end_offset)).await.map_err(failed)
 }
 
-/// The number of records, and the wait in ms.
-fn limits(query: &Query) -> Result<(usize, u32), Refusal> {
+/// The number of records in a page.
+pub(super) fn records_limit(query: &Query) -> Result<usize, Refusal> {
     let limit = query.number("limit")?.unwrap_or(HTTP_RECORDS_DEFAULT);
     if !(1..=HTTP_RECORDS_MAX).contains(&limit) {
         return Err(invalid("limit", format!("expected 1 to {HTTP_RECORDS_MAX} records")));
     }
+    Ok(limit)
+}
+
+/// The number of records, and the wait in ms.
+fn limits(query: &Query) -> Result<(usize, u32), Refusal> {
+    let limit = records_limit(query)?;
     let wait =
         query.text("wait").map(parse_duration).transpose().map_err(|why| invalid("wait", why.to_string()))?;
     let wait_ms =
@@ -139,12 +135,8 @@ fn page(result: &v1::FetchResult, offset: i64, limit: usize) -> Result<Page, Par
             if page.records.len() == limit || bytes > HTTP_BODY_BYTES_MAX {
                 return Ok(false);
             }
-            bytes += [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum::<usize>();
-            bytes += record
-                .headers
-                .iter()
-                .map(|(name, value)| 32 + name.len() + value.map_or(0, |it| it.len()))
-                .sum::<usize>();
+            let record = Entry::fetched(result.partition, record);
+            bytes += record.bytes();
             page.next_offset = record.offset + 1;
             page.records.push(record);
         }
@@ -160,58 +152,17 @@ fn page(result: &v1::FetchResult, offset: i64, limit: usize) -> Result<Page, Par
     Ok(page)
 }
 
-/// The key and the value, each with the header that may name its schema.
-fn parts(record: &Record) -> [Option<(Bytes, Option<Bytes>)>; 2] {
-    let header = |name: &str| {
-        record.headers.iter().filter(|(it, _)| *it == name.as_bytes()).last().and_then(|it| it.1)
-    };
-    [(&record.key, KEY_SCHEMA_HEADER), (&record.value, VALUE_SCHEMA_HEADER)]
-        .map(|(bytes, name)| Some((bytes.clone()?, header(name))))
-}
-
-fn response(
-    reader: &RecordReader,
-    (topic, partition): (&Topic, i32),
-    mut page: Page,
-    end_offset: i64,
-) -> Vec<u8> {
-    let (mut out, mut errors, form) =
-        (br#"{"records":["#.to_vec(), Vec::new(), JsonForm::text(4 * HTTP_BODY_BYTES_MAX));
+fn response(mut writer: Writer, mut page: Page, end_offset: i64) -> Vec<u8> {
+    let mut out = br#"{"records":["#.to_vec();
     for (at, record) in page.records.iter().enumerate() {
         if out.len() > HTTP_BODY_BYTES_MAX {
             page.next_offset = record.offset;
             break;
         }
-        let [key, value] = parts(record);
-        let key = key.and_then(|(bytes, header)| reader.key(&bytes, header.as_deref(), form));
-        let value = value.and_then(|(bytes, header)| {
-            reader
-                .value(&bytes, header.as_deref(), form)
-                .or_else(|| embeddable(&bytes).map(|json| Ok(json.to_owned())))
-        });
-        let [key, value] = [("key", key), ("value", value)].map(|(part, decoded)| {
-            decoded?
-                .map_err(|message| {
-                    errors.push(json!({"offset": record.offset, "part": part, "message": message}))
-                })
-                .ok()
-        });
-        let stored = (
-            record.key.as_deref().filter(|_| key.is_none()),
-            record.value.as_deref().filter(|_| value.is_none()),
-        );
         out.extend((at > 0).then_some(b','));
-        let document = Document::new(
-            (&topic.name, partition, record.offset),
-            record.timestamp,
-            stored,
-            record.headers.iter(),
-        );
-        document
-            .write([key.as_deref(), value.as_deref()], &mut out)
-            .expect("invariant: a document has only text and numbers");
+        writer.write(record, &mut out);
     }
-    let (next_offset, errors) = (page.next_offset, json!(errors));
+    let (next_offset, errors) = (page.next_offset, json!(writer.errors));
     let _ = writeln!(
         out,
         r#"],"next_offset":{next_offset},"end_offset":{end_offset},"decode_errors":{errors}}}"#

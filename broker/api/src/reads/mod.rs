@@ -1,0 +1,38 @@
+//! Reads by key, and reads of whole topics, for clients that know no partitions and have no group (ADR 102).
+//!
+//! A read first has the leaders confirm the ends of all partitions, and then has them scan up to those ends.
+//!
+//! # Invariants
+//! * A result includes every record that was committed before the request arrived.
+//! * A key has "no record" only if every partition was scanned to its start.
+
+mod cursor;
+mod ends;
+mod get;
+mod lanes;
+mod stream;
+
+use std::time::Duration;
+
+use caudal_broker_base::ids::TopicId;
+use caudal_proto::v1;
+
+pub use self::stream::TopicRead;
+use crate::limits::RELAY_MS;
+use crate::topics::locate;
+
+const PATIENCE: Duration = Duration::from_millis(RELAY_MS);
+
+/// Gives a record its version. Topic ids are never reused, so no other record has the same one.
+fn set_version(topic: TopicId, record: &mut v1::StoredRecord) {
+    record.version = format!("{}.{}.{}", topic.0.simple(), record.partition, record.offset);
+}
+
+/// Orders records of different partitions: by timestamp, and then by partition.
+fn recency(record: &v1::StoredRecord) -> (Option<i64>, i32) {
+    (record.record.as_ref().and_then(|record| record.timestamp_ms), record.partition)
+}
+
+fn scan_item(topic: TopicId, partition: i32, offset: Option<i64>, end_offset: Option<i64>) -> v1::ScanItem {
+    v1::ScanItem { topic: Some(locate::identified(topic)), partition: Some(partition), offset, end_offset }
+}

@@ -1,0 +1,344 @@
+//! Scans the committed records of one partition, forwards or backwards.
+//!
+//! A log can only be read forwards. A backward scan reads *windows* of offsets, each of which ends where the previous one began.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_broker_base::ids::Offset;
+use caudal_broker_log::{ReadBatches, ReadLimit, Reader, Visibility};
+use caudal_broker_runtime::views::partition_view::PartitionView;
+use caudal_proto::batch::Header;
+use caudal_proto::v1::{self, ScanMode, StoredRecord};
+
+use super::matches::Matches;
+use super::{Budget, too_many_bytes};
+use crate::RequestContext;
+use crate::errors::Refusal;
+use crate::limits::{GET_SCAN_MS, SCAN_READ_BYTES, SCAN_WINDOW_BYTES_MAX, SCAN_WINDOW_OFFSETS};
+use crate::records::reading::{self, Failure};
+use crate::records::{list_offsets, plain};
+
+type Keys = Arc<BTreeSet<Bytes>>;
+
+/// Records, and the offset at which the next scan continues.
+type Page = (Vec<StoredRecord>, Option<i64>);
+
+/// A scan of the records that a partition had when it began.
+pub(super) struct PartitionScan<'a> {
+    context: &'a RequestContext,
+    view: &'a PartitionView,
+    reader: Arc<Reader>,
+    budget: &'a mut Budget,
+    log_start: i64,
+    last_stable: i64,
+    high_watermark: i64,
+    /// The number of offsets in the next window.
+    window_offsets: i64,
+    /// By producer id, the first offset of each transaction that is treated as open even if it ends during the scan.
+    open_transactions: BTreeMap<i64, i64>,
+}
+
+impl<'a> PartitionScan<'a> {
+    pub(super) fn begin(
+        context: &'a RequestContext,
+        view: &'a PartitionView,
+        budget: &'a mut Budget,
+    ) -> Result<PartitionScan<'a>, Refusal> {
+        context.on_topic(&view.topic)?;
+        list_offsets::check_ready(context, view)?;
+        reading::check_opened(view, &view.state())?;
+        Ok(PartitionScan {
+            context,
+            view,
+            reader: view.reader().ok_or(Refusal::LeaderNotReady)?,
+            budget,
+            log_start: view.log_start().0,
+            last_stable: view.last_stable().0,
+            high_watermark: view.high_watermark().0,
+            window_offsets: SCAN_WINDOW_OFFSETS,
+            open_transactions: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn into_result(
+        self,
+        mut records: Vec<StoredRecord>,
+        next_offset: Option<i64>,
+    ) -> v1::ScanResult {
+        records.iter_mut().for_each(|record| record.partition = self.view.id.partition);
+        let topic = self.context.views.topic_by_id(self.view.id.topic);
+        v1::ScanResult {
+            records,
+            next_offset,
+            log_start: self.log_start,
+            last_stable_offset: self.last_stable,
+            tombstones_to: self.reader.tombstones_to().0,
+            partition_count: topic.map_or(0, |topic| topic.partition_count()),
+            error: None,
+        }
+    }
+
+    /// The last record of each key that has one, including tombstones. `None` if the scan must be repeated.
+    pub(super) async fn latest(
+        &mut self,
+        keys: &Keys,
+        confirmed_end: i64,
+    ) -> Result<Option<Vec<StoredRecord>>, Refusal> {
+        // This broker has lost its leadership without noticing.
+        if self.high_watermark < confirmed_end {
+            return Err(Refusal::LeaderNotReady);
+        }
+        self.find_open_transactions().await?;
+
+        let first_offset = self.log_start;
+        let mut missing = Arc::clone(keys);
+        let mut records = Vec::new();
+        let mut end = self.high_watermark;
+        while end > self.log_start && !missing.is_empty() {
+            self.check_budget()?;
+            let matches = self.search_window(ScanMode::Latest, &missing, end).await?;
+            if matches.is_overfull() {
+                return Err(too_many_bytes(&self.view.topic));
+            }
+
+            end = matches.offsets.start;
+            self.budget.response_bytes -= matches.bytes;
+            for record in matches.into_records() {
+                let key = record.record.as_ref().and_then(|record| record.key.as_ref());
+                key.inspect(|key| _ = Arc::make_mut(&mut missing).remove(*key));
+                records.push(record);
+            }
+        }
+
+        // Compaction or retention may have removed a key's record after a newer one was written, which this scan does not cover.
+        let is_trimmed = !missing.is_empty() && self.log_start.max(self.view.log_start().0) > first_offset;
+        if is_trimmed || self.reader.superseded_to().0 > self.high_watermark {
+            self.budget.response_bytes += records.iter().map(super::record_memory).sum::<usize>();
+            self.budget.scanned_bytes += SCAN_READ_BYTES;
+            return self.check_budget().map(|()| None);
+        }
+        Ok(Some(records))
+    }
+
+    /// Some records below `end`, newest first.
+    pub(super) async fn backward(&mut self, keys: &Keys, mut end: i64) -> Result<Page, Refusal> {
+        if self.high_watermark < end {
+            return Err(Refusal::LeaderNotReady);
+        }
+
+        let mut records = Vec::new();
+        while end > self.log_start && self.may_continue() {
+            let matches = match self.search_window(ScanMode::Backward, keys, end).await {
+                Ok(matches) => matches,
+                // The next scan begins here, and reports the error.
+                Err(_) if !records.is_empty() => break,
+                Err(refusal) => return Err(refusal),
+            };
+            end = matches.offsets.start;
+            self.budget.response_bytes = self.budget.response_bytes.saturating_sub(matches.bytes);
+            records.extend(matches.into_records().rev());
+        }
+        Ok((records, Some(end)))
+    }
+
+    /// Some records from `start` on, below `end` and the oldest open transaction.
+    pub(super) async fn forward(
+        &mut self,
+        keys: &Keys,
+        start: Option<i64>,
+        end: Option<i64>,
+    ) -> Result<Page, Refusal> {
+        if !self.may_continue() {
+            return Ok((Vec::new(), None));
+        }
+        let start = start.unwrap_or(self.log_start);
+        if start < self.log_start {
+            let [offset, log_start, high_watermark] =
+                [start, self.log_start, self.high_watermark].map(Offset);
+            return Err(Refusal::OffsetOutOfRange { offset, log_start, high_watermark });
+        }
+
+        let offsets = start..end.unwrap_or(i64::MAX).min(self.last_stable).max(start);
+        let mut matches = Matches::new(ScanMode::Forward, keys, offsets, start, self.budget.response_bytes);
+        let mut from = start;
+        while from < matches.offsets.end && !self.budget.is_spent(self.context) {
+            match self.read_committed(from, self.last_stable).await {
+                Ok(read) => (matches, from) = self.search(matches, read).await?,
+                // The next scan begins here, and reports the error.
+                Err(_) if from > start => break,
+                Err(refusal) => return Err(refusal),
+            }
+        }
+
+        let next_offset = from.min(matches.offsets.end);
+        self.budget.response_bytes = self.budget.response_bytes.saturating_sub(matches.bytes);
+        Ok((matches.into_records().collect(), Some(next_offset)))
+    }
+
+    fn may_continue(&self) -> bool {
+        self.budget.response_bytes > 0 && !self.budget.is_spent(self.context)
+    }
+
+    fn check_budget(&self) -> Result<(), Refusal> {
+        let limit = match self.budget.has_no_bytes() {
+            true => format!("{} bytes", self.budget.scanned_bytes_max),
+            false if self.budget.is_spent(self.context) => format!("{} s", GET_SCAN_MS / 1000),
+            false => return Ok(()),
+        };
+        let advice =
+            "compact the topic or shorten its retention, or read the key's history, which has no such limit";
+        Err(Refusal::ScanLimit { topic: self.view.topic.to_string(), limit, advice })
+    }
+
+    /// The newest offsets below `end` that may hold one of the keys. No offset between them and `end` holds one.
+    fn candidates(&self, end: i64) -> Range<i64> {
+        end.saturating_sub(self.window_offsets).max(self.log_start).min(end)..end
+    }
+
+    /// Searches the next window below `end`. The result says at which offset the window begins.
+    async fn search_window(&mut self, mode: ScanMode, keys: &Keys, end: i64) -> Result<Matches, Refusal> {
+        'window: loop {
+            let offsets = self.candidates(end);
+            let scanned_before = self.budget.scanned_bytes;
+            let mut from = offsets.start;
+            let mut matches = Matches::new(mode, keys, offsets, self.log_start, self.budget.response_bytes);
+            while from < matches.offsets.end {
+                if self.budget.scanned_bytes - scanned_before > SCAN_WINDOW_BYTES_MAX {
+                    // The window has grown across offsets without records, and now includes too many.
+                    self.window_offsets = ((end - from) / 2).max(1);
+                    continue 'window;
+                }
+                match self.read_committed(from, self.high_watermark).await {
+                    Ok(read) => (matches, from) = self.search(matches, read).await?,
+                    Err(refusal) => {
+                        self.exclude_unreadable(from..end, refusal)?;
+                        continue 'window;
+                    }
+                }
+            }
+
+            if self.budget.scanned_bytes - scanned_before < SCAN_WINDOW_BYTES_MAX / 8 {
+                self.window_offsets = self.window_offsets.saturating_mul(4);
+            }
+            return Ok(matches);
+        }
+    }
+
+    /// Shortens a window to the offsets after those that cannot be read, because they may be all that the scan needs.
+    fn exclude_unreadable(&mut self, window: Range<i64>, refusal: Refusal) -> Result<(), Refusal> {
+        match refusal {
+            Refusal::OffsetOutOfRange { log_start, .. } if log_start.0 > window.start => {
+                self.log_start = log_start.0;
+            }
+            Refusal::DataDamaged { last, .. }
+            | Refusal::LossAccepted { last, .. }
+            | Refusal::ObjectDamaged { last, .. }
+            | Refusal::Repairing { last, .. }
+                if (window.start..window.end - 1).contains(&last.0) =>
+            {
+                self.window_offsets = window.end - 1 - last.0;
+            }
+            refusal => return Err(refusal),
+        }
+        Ok(())
+    }
+
+    /// Adds the records of a read to `matches`. Also returns the offset of the next read.
+    async fn search(&mut self, mut matches: Matches, read: ReadBatches) -> Result<(Matches, i64), Refusal> {
+        let mut batches = read.batches;
+        if !self.open_transactions.is_empty() {
+            batches.retain(|batch| !Header::parse(batch).is_ok_and(|header| self.was_open(&header)));
+        }
+
+        let is_quick = plain::is_quick(&batches);
+        let search = move || matches.search(&batches).map(|searched| (matches, batches, searched));
+        let (matches, batches, searched) =
+            if is_quick { search()? } else { self.context.offload(search).await?? };
+
+        self.context.note_fetched(self.view, &batches[..searched.batches]);
+        self.budget.scanned_bytes += searched.bytes + read.omitted_bytes;
+        Ok((matches, searched.stopped_at.unwrap_or(read.next_offset.0)))
+    }
+
+    fn was_open(&self, header: &Header) -> bool {
+        let first = self.open_transactions.get(&header.producer_id);
+        header.is_transactional() && first.is_some_and(|first| header.base_offset >= *first)
+    }
+
+    /// Without this, a backward scan could skip a transaction's last record of a key, and return an earlier one after the commit.
+    async fn find_open_transactions(&mut self) -> Result<(), Refusal> {
+        let mut from = self.last_stable.max(self.log_start);
+        while from < self.high_watermark {
+            self.check_budget()?;
+            let read = self.read_log(from..self.high_watermark, Visibility::ALL).await?;
+            if read.next_offset.0 <= from {
+                return Err(Refusal::LeaderNotReady);
+            }
+
+            for batch in &read.batches {
+                let header = Header::parse(batch)?;
+                if header.is_control() {
+                    self.open_transactions.remove(&header.producer_id);
+                } else if header.is_transactional() {
+                    self.open_transactions.entry(header.producer_id).or_insert(header.base_offset);
+                }
+            }
+            self.budget.scanned_bytes += read.bytes;
+            from = read.next_offset.0;
+        }
+        Ok(())
+    }
+
+    /// Reads committed batches, or passes some of an open transaction. It always advances.
+    async fn read_committed(&self, from: i64, end: i64) -> Result<ReadBatches, Refusal> {
+        let read = self.read_log(from..end, Visibility::COMMITTED_RECORDS).await?;
+        if read.next_offset.0 > from {
+            return Ok(read);
+        }
+
+        // The log stops before a batch whose transaction has no outcome. The producer's next batches have none either.
+        let read = self.read_log(from..end, Visibility::ALL).await?;
+        let mut undecided: Option<Header> = None;
+        let mut omitted_bytes = 0;
+        for batch in &read.batches {
+            let header = Header::parse(batch)?;
+            let is_same_producer = undecided.is_none_or(|last| last.producer_id == header.producer_id);
+            let may_be_open = header.is_transactional() && header.base_offset >= self.last_stable;
+            if !is_same_producer || !may_be_open || header.is_control() {
+                break;
+            }
+            undecided = Some(header);
+            omitted_bytes += batch.len();
+        }
+
+        // Otherwise the log has changed during the read.
+        let last = undecided.ok_or(Refusal::LeaderNotReady)?;
+        Ok(ReadBatches { omitted_bytes, ..ReadBatches::empty(Offset(last.last_offset() + 1)) })
+    }
+
+    async fn read_log(&self, offsets: Range<i64>, visibility: Visibility) -> Result<ReadBatches, Refusal> {
+        let readers = &self.context.readers;
+        let range = (Offset(offsets.start), Offset(offsets.end));
+        // A read of cached records does not yield by itself.
+        tokio::task::yield_now().await;
+        loop {
+            let read = readers.read(&self.reader, range, ReadLimit::About(SCAN_READ_BYTES), visibility).await;
+            let error = match read.map_err(|error| Refusal::Internal { why: error.to_string() })? {
+                Ok(read) => return Ok(read),
+                Err(error) => error,
+            };
+            match reading::failure(self.context, self.view, range.0, error) {
+                Failure::Download(offset) => readers.cold().download(&self.reader, offset).await,
+                Failure::Refused(refusal) => return Err(refusal),
+                Failure::Repair(first) => {
+                    let damage = self.reader.damage();
+                    let range = damage.iter().find(|range| (range.first..=range.last).contains(&first));
+                    return Err(Refusal::Repairing { first, last: range.map_or(first, |range| range.last) });
+                }
+            }
+        }
+    }
+}

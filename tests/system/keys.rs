@@ -1,0 +1,105 @@
+//! Reads by key on three brokers, while leaders fail.
+
+use std::time::Duration;
+
+use caudal_harness::{Cluster, Fixture, wait};
+use caudal_proto::v1::ReadRequest;
+use caudal_tests::access::{Grpc, Secured, TOPIC, on_topic};
+use caudal_tests::keys::{change, history, text, write};
+use caudal_tests::sdk;
+use tonic::Code;
+
+fn start() -> (Cluster, Vec<Grpc>) {
+    let cluster = Fixture::new().topic(format!("{TOPIC} -p 1 -r 3")).cluster(3);
+    let brokers = cluster.brokers.iter().map(|broker| Grpc::over(broker.channel())).collect();
+    (cluster, brokers)
+}
+
+/// A broker may be unable to respond for a while, but its first result must be current.
+async fn first_result(broker: &Grpc, key: &str) -> String {
+    wait::until_async("the broker responds", async || match broker.latest(key).await {
+        Err(status) if status.code() == Code::Unavailable => Err(status.into()),
+        result => Ok(result.unwrap()),
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_frozen_and_replaced_returns_nothing_stale() {
+    let (cluster, brokers) = start();
+    for round in 0..2 {
+        cluster.wait_until_healthy();
+        let leader = cluster.leader(TOPIC, 0);
+        let other = (leader + 1) % 3;
+        let client = sdk::connect(&cluster.brokers[other]).await;
+        write(&client, &format!("a=old-{round}")).await;
+        assert_eq!(first_result(&brokers[leader], "a").await, format!("a=old-{round}"));
+
+        cluster.brokers[leader].pause().unwrap();
+        assert_eq!(first_result(&brokers[other], "a").await, format!("a=old-{round}"));
+        let new = format!("a=new-{round}");
+        write(&client, &new).await;
+
+        // These requests are in the socket when the broker wakes up, and still believes that it leads.
+        let frozen = &brokers[leader];
+        let waking = async {
+            wait::pause_async(Duration::from_millis(100)).await;
+            cluster.brokers[leader].go_on().unwrap();
+        };
+        let (latest, read, ()) =
+            tokio::join!(first_result(frozen, "a"), frozen.read_to_end(history("a")), waking);
+        assert_eq!(latest, new);
+        match read {
+            Ok((records, _)) => assert!(records.ends_with(&new), "{records}"),
+            Err(status) => assert_eq!(status.code(), Code::Unavailable),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_continue_at_the_successor_of_a_killed_leader() {
+    let (mut cluster, brokers) = start();
+    let leader = cluster.leader(TOPIC, 0);
+    let [second, third] = [1, 2].map(|step| (leader + step) % 3);
+    let client = sdk::connect(&cluster).await;
+    write(&client, "a=1").await;
+
+    // One stream is served by a follower, and the SDK's by the broker that is killed.
+    let mut relayed = brokers[second].begin_read(ReadRequest { follow: true, ..history("a") }).await;
+    assert_eq!(relayed.until(|response| response.caught_up).await.unwrap(), "a=1");
+    let cursor = relayed.last.cursor.clone();
+    let mut following = sdk::connect(&cluster.brokers[leader]).await.history(TOPIC, "a").follow().build();
+    let mut next = async || {
+        let record = wait::done("a record", following.next()).await.unwrap().unwrap().record;
+        text(record.key.as_deref(), record.value.as_deref())
+    };
+    assert_eq!(next().await, "a=1");
+
+    cluster.brokers[leader].kill().unwrap();
+    assert_eq!(first_result(&brokers[third], "a").await, "a=1");
+    write(&client, "a=2").await;
+    assert_eq!(first_result(&brokers[second], "a").await, "a=2");
+    assert_eq!(relayed.next_records().await.unwrap(), "a=2");
+    assert_eq!(next().await, "a=2");
+    assert_eq!(brokers[third].read_to_end(ReadRequest { cursor, ..history("a") }).await.unwrap().0, "a=2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_sees_a_transaction_at_every_broker_as_soon_as_its_commit_returns() {
+    let secured = Secured::start(3, &[]);
+    secured.ok(format!("topic add-partitions {TOPIC} -n 5 --yes"));
+    secured.wait_until_usable();
+    let user = secured.user("reader", &[on_topic(caudal_proto::v1::Operation::Read)]).await;
+    let brokers = [0, 1, 2].map(|at| secured.grpc(at, user.clone()));
+    let mut producer = sdk::connect(&secured).await.transactional_producer("t").build().await.unwrap();
+
+    for round in 0..30 {
+        let changes = ["a", "b", "c", "d"].map(|key| format!("{key}={round}"));
+        producer.begin().unwrap();
+        for text in &changes {
+            producer.send(change(text)).await.unwrap();
+        }
+        producer.commit().await.unwrap();
+        assert_eq!(first_result(&brokers[round % 3], "a b c d").await, changes.join(" "));
+    }
+}
