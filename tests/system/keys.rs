@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_harness::{Cluster, Fixture, wait};
-use caudal_proto::v1::ReadRequest;
+use caudal_proto::v1::{self, ReadRequest};
 use caudal_tests::access::{Grpc, Secured, TOPIC, on_topic};
 use caudal_tests::keys::{change, history, text, write};
 use caudal_tests::sdk;
@@ -89,7 +89,7 @@ async fn a_user_sees_a_transaction_at_every_broker_as_soon_as_its_commit_returns
     let secured = Secured::start(3, &[]);
     secured.ok(format!("topic add-partitions {TOPIC} -n 5 --yes"));
     secured.wait_until_usable();
-    let user = secured.user("reader", &[on_topic(caudal_proto::v1::Operation::Read)]).await;
+    let user = secured.user("reader", &[on_topic(v1::Operation::Read)]).await;
     let brokers = [0, 1, 2].map(|at| secured.grpc(at, user.clone()));
     let mut producer = sdk::connect(&secured).await.transactional_producer("t").build().await.unwrap();
 
@@ -102,4 +102,29 @@ async fn a_user_sees_a_transaction_at_every_broker_as_soon_as_its_commit_returns
         producer.commit().await.unwrap();
         assert_eq!(first_result(&brokers[round % 3], "a b c d").await, changes.join(" "));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_committed_transaction_is_seen_although_its_marker_was_lost_in_a_crash() {
+    let mut secured = Secured::start(3, &[]);
+    let request = v1::FindTransactionCoordinatorRequest { transactional_id: "t".into() };
+    let coordinator: v1::FindCoordinatorResponse =
+        secured.operator().ask("FindTransactionCoordinator", request).await.unwrap();
+    let participant = coordinator.node_id % 3 + 1;
+    secured.ok(format!("topic delete {TOPIC} --yes"));
+    secured.place(TOPIC, &[&[participant]]).await;
+
+    let client = sdk::connect(&secured.brokers[secured.position(coordinator.node_id)]).await;
+    let mut producer = client.transactional_producer("t").build().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(change("a=committed")).await.unwrap();
+    producer.flush().await.unwrap();
+
+    // The commit needs only the coordinator, which repeats its request for the marker some time after the restart.
+    let at = secured.position(participant);
+    secured.brokers[at].pause().unwrap();
+    wait::done("the commit", producer.commit()).await.unwrap();
+    secured.brokers[at].kill().unwrap();
+    secured.brokers[at].restart().unwrap();
+    assert_eq!(first_result(&secured.operator_at(at), "a").await, "a=committed");
 }

@@ -500,8 +500,9 @@ pub const SCAN_PAGE_BYTES: usize = REDUCED_FETCH_BYTES;
 /// The batches that a scan reads from the log at a time.
 pub const SCAN_READ_BYTES: usize = 256 * 1024;
 
-/// The offsets in the first window of a backward scan. Later windows grow, so a recent record is cheap to find.
-pub const SCAN_WINDOW_OFFSETS: i64 = 256;
+/// The offsets in the first window of a backward scan. Windows grow only while they are small in bytes, so that a response
+/// with one large record does not cost a scan of many.
+pub const SCAN_WINDOW_OFFSETS: i64 = 1;
 
 /// A backward scan abandons a larger window for a smaller one, because it can stop only between windows.
 pub const SCAN_WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;

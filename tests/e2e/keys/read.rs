@@ -1,5 +1,8 @@
 //! `Read`.
 
+use caudal_tests::http::scrape;
+use caudal_tests::tiered::{COLD, Tiered, until_cold};
+
 use super::*;
 
 /// Reads `max_records` at a time, each time from the last cursor.
@@ -140,4 +143,34 @@ async fn invalid_reads_and_cursors_of_other_reads_are_rejected() {
     recreate(&broker);
     write(&client, "a=2 a=3").await;
     rejects(ReadRequest { cursor, ..history("a") }, "deleted topic named orders").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backward_read_scans_large_records_about_once() {
+    const RECORDS: usize = 12;
+    const BYTES: usize = 600_000;
+    let (broker, grpc, client) = start("").await;
+    let large = format!("a={}", "v".repeat(BYTES));
+    write_records(&client, Codec::None, [change(&large); RECORDS]).await;
+
+    assert_eq!(grpc.read_to_end(newest_first("a")).await.unwrap().0.split(' ').count(), RECORDS);
+    let scanned = scrape(&broker)[&format!("caudal_topic_fetched_bytes_total{{topic=\"{TOPIC}\"}}")] as usize;
+    assert!((RECORDS * BYTES..2 * RECORDS * BYTES).contains(&scanned), "{scanned}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_that_only_the_remote_store_has_are_found() {
+    let tiered = Tiered::start(&[]).await;
+    tiered.stage.api.create(TOPIC, 1, COLD).await;
+    let client = caudal_tests::sdk::connect(&tiered).await;
+    for changes in ["a=1 b=1", "a=2"] {
+        write(&client, changes).await;
+        begin(&client, "aborted", "b=aborted").await.abort().await.unwrap();
+        until_cold(&tiered, TOPIC, 0).await;
+    }
+
+    let grpc = Grpc::over(tiered.channel());
+    assert_eq!(grpc.latest("a b never").await.unwrap(), "a=2 b=1 -");
+    assert_eq!(grpc.read_to_end(whole_topic()).await.unwrap().0, "a=1 b=1 a=2");
+    assert_eq!(grpc.read_to_end(newest_first("a")).await.unwrap().0, "a=2 a=1");
 }
