@@ -363,13 +363,12 @@ fn assemble(
     let start = meta.start();
     let holes = [&fold.holes[..], &active.contents.holes].concat();
     let damage = damaged_offsets(&holes, start.log_start);
-    let ranges = damage.ranges().to_vec();
     let mut terms = with_stored_terms([&fold.terms[..], &active.contents.terms].concat(), &holes, meta);
     let tip = active.contents.tip;
     let producers = active.contents.producers.batches();
     let segments = Segments { sealed: fold.sealed, active: active.live.clone(), log_start: start.log_start };
     let log = Log {
-        shared: Arc::new(Shared::new(fs.clone(), dir.clone(), segments, damage, Arc::clone(&clean))),
+        shared: Arc::new(Shared::new(fs.clone(), dir.clone(), segments, damage.clone(), Arc::clone(&clean))),
         _clean_writers: CloseOnDrop(clean),
         cleaned_to: Offset(0),
         fs,
@@ -421,7 +420,7 @@ fn assemble(
         producers,
         control: entries,
         commands,
-        damage: ranges,
+        damage: damage.ranges().to_vec(),
         holes,
         lost_end: fold.lost_end,
         unread_end: fold.unread_end,
