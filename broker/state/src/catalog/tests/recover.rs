@@ -257,7 +257,7 @@ fn a_controller_that_knows_no_term_continues_above_the_previous_recovery() {
 #[test]
 fn damaged_logs_are_held_before_the_command_and_kept_after_it() {
     let (mut control, id) = with_topic();
-    control.catalog.apply(Command::UseLevel(crate::LEVEL));
+    control.catalog.apply(Command::UseLevel(LEVEL));
     let damaged = |replica, last, is_held, is_end_certain| ReplicaReport {
         has_damage: true,
         is_held,
