@@ -186,10 +186,14 @@ fn a_snapshot_that_ends_in_a_hole_gives_the_term_of_its_last_entry() {
         rig.damage(1, *position, |bytes| bytes[..8].fill(0xff));
     }
     rig.remove_indexes();
-    assert_eq!(rig.open_log().terms, [(Index(11), Term(6)), (Index(15), Term(9))]);
+    assert_eq!(rig.open_log().terms, [(Index(11), Term(6)), (Index(13), Term(9))]);
 
-    let meta = PartitionMeta { snapshot_index: 14, snapshot_term: 9, ..rig.meta() };
-    let recovered = Log::open(rig.fs.clone(), rig.dir.path(), PARTITION, &meta, BIG).unwrap();
+    // Release 0.8.0 stores no terms.
+    let meta = PartitionMeta { term_indexes: Vec::new(), terms: Vec::new(), ..rig.meta() };
+    let open = |meta| Log::open(rig.fs.clone(), rig.dir.path(), PARTITION, &meta, BIG).unwrap();
+    assert_eq!(open(meta.clone()).terms, [(Index(11), Term(6)), (Index(15), Term(9))]);
+
+    let recovered = open(PartitionMeta { snapshot_index: 14, snapshot_term: 9, ..meta });
     assert_eq!(recovered.terms, [(Index(11), Term(6)), (Index(14), Term(9))]);
     assert_eq!(recovered.log.term_of(Index(14)), Term(9));
 }
