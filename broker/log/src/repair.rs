@@ -54,6 +54,12 @@ impl Stretch {
         self.goal.index
     }
 
+    /// Its entries after this one.
+    fn hole_after(&self, tip: Tip) -> Hole {
+        let Tip { index: last_index, next_offset, .. } = self.goal;
+        Hole { first_index: tip.index.next(), last_index, first_offset: tip.next_offset, next_offset }
+    }
+
     /// Its offsets: the first, and the one after the last.
     pub fn offsets(&self) -> (Offset, Offset) {
         (self.base.next_offset, self.goal.next_offset)

@@ -129,8 +129,15 @@ fn ask(context: &Context, losses: &PartitionLosses) -> Result<(), Failure> {
 /// An empty list is a success only if every replica has responded, and none is damaged.
 fn check_nothing_is_lost(losses: &PartitionLosses) -> Result<(), Failure> {
     if !losses.repairing.is_empty() {
+        let advice = match losses.silent_nodes.is_empty() {
+            true => "see `caudal cluster health`".to_owned(),
+            false => format!(
+                "start the silent brokers, or if they are lost, run `caudal cluster recover {}:{} --accept-loss`",
+                losses.topic, losses.partition
+            ),
+        };
         return Err(Failure::refused(format!(
-            "the damage at {} may still be repaired, so it cannot be accepted: see `caudal cluster health`",
+            "the damage at {} may still be repaired, so it cannot be accepted: {advice}",
             show_ranges(&losses.repairing)
         )));
     }

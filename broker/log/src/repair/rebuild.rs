@@ -143,6 +143,13 @@ impl Rebuild {
         self.first_unconfirmed.unwrap_or(self.contents.tip.index.next())
     }
 
+    /// Makes the log report the offsets that the old file lacks. A read by index finds damaged entries, but not their records.
+    pub fn note_lacking_offsets(&self) {
+        let mut lacking = self.sources.lacking_offsets(&self.stretch);
+        lacking.forget_before(self.shared.segments().log_start);
+        self.shared.damage().add(&lacking);
+    }
+
     /// The path of the new file, if there is one. It must be removed if the repair stops here.
     pub fn unfinished(&self) -> Option<PathBuf> {
         self.file.as_ref().map(|_| self.path())

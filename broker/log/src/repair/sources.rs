@@ -8,12 +8,13 @@ use caudal_broker_base::ids::Index;
 
 use super::Stretch;
 use crate::contents::{Contents, Indexes};
+use crate::damage::Damage;
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{Resume, ScanError, scan_with};
 use crate::segment::SEGMENT_HEADER_BYTES;
 use crate::shared::Shared;
-use crate::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, OpenMode, paths};
+use crate::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, Hole, OpenMode, paths};
 
 /// Ranges of entries, including both ends, in order.
 type Runs = Vec<(Index, Index)>;
@@ -32,6 +33,8 @@ struct Source {
     resume: Resume,
     pages: Pages,
     damaged: Runs,
+    /// The records of those entries.
+    damaged_offsets: Damage,
     /// They include the first frame after each hole.
     indexes: Arc<Indexes>,
     /// The frame at which the last search ended, and its position.
@@ -94,6 +97,15 @@ impl Sources {
         let is_lacking =
             |index: &Index| self.files.iter().all(|source| source.damaged_from(*index).is_some());
         candidates.into_iter().find(is_lacking).map(|first| self.run_with(first))
+    }
+
+    /// The records that no copy has.
+    pub(super) fn lacking_offsets(&self, stretch: &Stretch) -> Damage {
+        let mut lacking = Damage::of(stretch.hole_after(stretch.base).offsets().as_slice());
+        for source in &self.files {
+            lacking = lacking.without(&lacking.without(&source.damaged_offsets));
+        }
+        lacking
     }
 
     /// The range of damaged entries that starts with this one.
@@ -162,17 +174,26 @@ impl Source {
             Ok(_) | Err(ScanError::Unknown { .. }) => {}
             Err(ScanError::Io(error)) => return Err(error),
         }
-        let mut damaged: Runs =
-            contents.holes.iter().map(|hole| (hole.first_index, hole.last_index)).collect();
+        let mut holes = std::mem::take(&mut contents.holes);
         if contents.tip.index < goal {
-            damaged.push((contents.tip.index.next(), goal));
+            holes.push(stretch.hole_after(contents.tip));
         }
+        let mut damaged: Runs = holes.iter().map(|hole| (hole.first_index, hole.last_index)).collect();
+        let damaged_offsets = Damage::of(&Vec::from_iter(holes.iter().filter_map(Hole::offsets)));
         let other = damaged.is_empty() && contents.tip.chain != stretch.goal.chain;
         if stretch.base.index < stretch.file_base.index {
             damaged.insert(0, (stretch.base.index.next(), stretch.file_base.index));
         }
         let cursor = (Index(0), 0);
-        Ok((!other).then_some(Source { file, resume, pages, damaged, indexes: contents.indexes, cursor }))
+        Ok((!other).then_some(Source {
+            file,
+            resume,
+            pages,
+            damaged,
+            damaged_offsets,
+            indexes: contents.indexes,
+            cursor,
+        }))
     }
 
     /// The last entry of the damaged range that contains this one.

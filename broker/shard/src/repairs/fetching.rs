@@ -266,6 +266,7 @@ impl Shard {
         let since = state.wait.take().map_or(self.ticks, |wait| wait.since);
         if let Verdict::Wait(reason) = verdict {
             state.wait = Some(Waiting { reason, index: fetch.run.0, since });
+            fetch.rebuild.note_lacking_offsets();
             self.tell_unavailable(partition, &repair.stretch);
         }
 

@@ -71,6 +71,8 @@ impl Shard {
             }
         }
 
+        let uploaded_to = reader.head().unwrap_or_default().link.end;
+        let is_uploaded = damaged.last().is_some_and(|range| range.last < uploaded_to);
         let damaged = offsets(&damaged);
         let state = self.repairs.get(partition);
         // A short wait is normal while the other replicas are being opened or repaired.
@@ -78,8 +80,11 @@ impl Shard {
             matches!(wait.reason, Wait::Missing | Wait::BrokerDown)
                 || self.ticks >= wait.since + REPAIR_RETRY_TICKS
         };
-        let effect =
-            if log.is_quarantined() { "the replica cannot vote or lead" } else { "consumers wait for them" };
+        let effect = match (log.is_quarantined(), is_uploaded) {
+            (true, _) => "the replica cannot vote or lead",
+            (false, true) => "the remote store serves them, so only a new replica would wait",
+            (false, false) => "consumers wait for them",
+        };
 
         Some(if state.is_some_and(|state| state.is_irreparable) {
             format!(
@@ -105,7 +110,7 @@ impl Shard {
     fn describe_wait(&self, partition: PartitionId, open: &OpenLog, reason: Wait) -> (String, String) {
         let unreachable = "no reachable replica has a copy of all of them".to_owned();
         match reason {
-            Wait::Missing => {
+            Wait::Missing if !self.node.repair_peers(partition).is_any_down => {
                 let command = open.accept_loss_command(partition);
                 let remedy = format!(
                     "check the disks, and give them up with {command}{}",
@@ -123,7 +128,9 @@ impl Shard {
                 };
                 (format!("{unreachable}, unless node {node} has one that it cannot send"), remedy)
             }
-            Wait::BrokerDown | Wait::Uncommitted => (unreachable, self.advice(partition, open)),
+            Wait::Missing | Wait::BrokerDown | Wait::Uncommitted => {
+                (unreachable, self.advice(partition, open))
+            }
         }
     }
 

@@ -119,6 +119,28 @@ fn a_running_partition_gives_nothing_up_without_the_command_and_then_skips_no_of
     scene.assert_reported(Some("1 to 1"));
 }
 
+/// `caudal cluster accept-loss` lists the offsets that every replica reports as damaged.
+#[test]
+fn replicas_that_find_damage_through_a_request_report_its_offsets_and_a_broker_that_goes_down() {
+    let mut scene = Scene::new();
+    let receipts = scene.write_old(3);
+    scene.restart_all();
+    for at in scene.hosts {
+        scene.damage(at, receipts[1].index, Part::Payload);
+    }
+    scene.scrub(scene.hosts[0]);
+    scene.world.pulses(100);
+    for at in scene.hosts {
+        assert!(scene.health(at).starts_with("offsets 1 to 1 on this disk"), "{}", scene.health(at));
+    }
+
+    scene.kill(scene.hosts[2]);
+    scene.world.detect_stopped_brokers();
+    scene.world.pulses(100);
+    let health = scene.health(scene.hosts[0]);
+    assert!(health.contains("if they are lost, run `caudal cluster recover t:0"), "{health}");
+}
+
 #[test]
 fn a_healthy_partition_cannot_be_recovered_and_a_missing_record_that_is_trimmed_needs_no_command() {
     let mut scene = Scene::new();
