@@ -222,6 +222,11 @@ impl Log {
     /// Another replica responds again, and may have what was given up.
     pub fn try_repairs_again(&self) {
         self.shared.damaged_entries().try_again();
+
+        // No repair brings back what loss entries replace, and the cleaner would forget that every replica lacks it.
+        if self.reader().is_compacted() {
+            self.note_replaced_as_missing();
+        }
     }
 
     /// Notes that a stretch is intact.

@@ -73,6 +73,11 @@ impl RequestContext {
             Ok((change, lost))
         });
         let lost = skipping.await?;
+        if lost.is_empty() && view.reader().is_none_or(|reader| overlap(&shown, &reader.missing_offsets())) {
+            // The leader is asking the replicas again, so nothing has been skipped.
+            return Err(Refusal::LeaderNotReady.into());
+        }
+
         let waiting = timeout(Duration::from_millis(SKIP_LOST_WAIT_MS), until_skipped(&view, &lost));
         waiting.await.unwrap_or(Err(Refusal::UnknownOutcome))?;
         Ok(v1::SkipLostOffsetsResponse { skipped: to_wire(&lost) })

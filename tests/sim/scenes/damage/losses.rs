@@ -222,6 +222,27 @@ fn a_copy_that_arrives_before_the_command_is_kept() {
     scene.write(1);
 }
 
+/// `caudal cluster accept-loss` skips what the leader lists as lost, and would succeed without any effect on an empty list.
+#[test]
+fn a_compacted_successor_keeps_listing_its_loss_while_the_others_copy_it() {
+    let mut scene = Scene::new();
+    let receipts = scene.write_old(3);
+    scene.world.ask_to_alter("cleanup.policy", "compact");
+    scene.world.pulses(30);
+    scene.damage_everywhere(&receipts[1]);
+    let kept = scene.recover().expect("a recovery").node.0 as usize - 1;
+
+    let mut listed = Vec::new();
+    for _ in 0..200 {
+        scene.world.pulse();
+        let reader = scene.world.reader_at(kept, scene.partition).expect("a log");
+        listed.push((!reader.missing_offsets().is_empty(), !reader.damaged_and_lost().1.is_empty()));
+    }
+    listed.dedup();
+    let first = listed.iter().position(|state| *state == (true, true));
+    assert_eq!(first, Some(listed.len() - 1), "{listed:?}");
+}
+
 /// A sole replica keeps its damaged file, and cannot send those entries to new replicas.
 #[test]
 fn an_accepted_loss_stays_accepted_while_new_replicas_wait_for_the_command() {
