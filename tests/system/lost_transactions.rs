@@ -220,6 +220,9 @@ impl Ledger {
     }
 
     async fn check_after_cleaning(&self) {
+        // A recovery leaves no damaged segment, so nothing else makes a cleaning due.
+        self.cluster.ok("topic alter t --set segment.ms=100 --yes");
+
         for partition in 0..self.rows.len() {
             wait::until("the partition is cleaned", || {
                 wait::that(self.describe(partition), |it| {
@@ -260,6 +263,7 @@ async fn one_command_is_enough_in_a_compacted_partition() {
     let mut ledger = Ledger::write(3, Protocol::Kip890, COMPACTED, &ROWS).await;
     ledger.damage();
     ledger.accept_all().await;
+    ledger.check_after_restart().await;
     ledger.check_after_cleaning().await;
     ledger.check_after_restart().await;
     ledger.check_every_replica().await;
