@@ -122,6 +122,14 @@ impl Node {
         if self.shard.node.is_none() {
             return Err(Refusal::LeaderNotReady);
         }
+
+        // A comparison that changes nothing is not proposed, so it must not be made with a catalog that is still catching up.
+        let replica = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica);
+        let is_current = replica.is_some_and(|replica| replica.is_ready_leader());
+        if matches!(request, Request::Annotate(_)) && !is_current {
+            return Err(Refusal::LeaderNotReady);
+        }
+
         let grows = request.grows();
         let mut takers = control.catalog.takers(|node| !self.shard.down.contains(&node));
         takers.limit = self.options.replica_limit.clone();

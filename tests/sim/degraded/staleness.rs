@@ -1,10 +1,15 @@
 //! A broker rejects writes if its metadata is proven to be outdated, and only then.
 
+use caudal_broker::ids::PartitionId;
+use caudal_broker::node::{Call, Reply};
+use caudal_broker::state::{AnnotationChange, Request};
+
 use super::SEED;
 use super::connections::replicates;
 use super::faults::Fault;
 use super::requests::deletion;
 use super::simulation::Simulation;
+use crate::world::partition_id;
 
 #[test]
 fn a_stale_broker_rejects_writes_to_a_deleted_topic() {
@@ -26,6 +31,23 @@ fn a_stale_broker_rejects_writes_to_a_deleted_topic() {
         sim.end_faults();
         sim.until("it catches up", 3, |sim| !sim.assessment(victim).verdict.is_stale);
     }
+}
+
+#[test]
+fn only_a_serving_controller_confirms_an_annotation() {
+    let mut sim = Simulation::new(SEED, 3, &[]);
+    let [controller, follower] = sim.roles();
+    let id = partition_id(0).topic;
+    let expected = [("owner".to_owned(), String::new())].into();
+    let change = AnnotationChange { id, name: "t".into(), set: [].into(), expected, limit: None };
+    let comparison = || Call::Control(Request::Annotate(Box::new(change.clone())));
+
+    let reply = sim.call(controller, PartitionId::CONTROL, comparison());
+    assert!(matches!(reply, Reply::Control(Ok(_))), "{reply:?}");
+
+    // A former controller that has restarted is a follower too, and its catalog may be outdated.
+    let reply = sim.call(follower, PartitionId::CONTROL, comparison());
+    assert!(matches!(reply, Reply::Control(Err(_))), "{reply:?}");
 }
 
 #[test]
