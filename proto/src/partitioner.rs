@@ -1,4 +1,43 @@
-//! The partition of a record with a key: the same as with Kafka's Java client, so that all clients can write to one topic.
+//! The partition of a record with a key: the same as with Kafka's clients, so that all clients can write to one topic.
+
+use crc_fast::crc32_iso_hdlc;
+
+/// How a topic assigns keys to partitions: its setting `key.partitioner`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Partitioner {
+    /// The default of Kafka's Java client.
+    #[default]
+    Murmur2,
+    /// The default of librdkafka.
+    Crc32,
+}
+
+impl Partitioner {
+    /// Every partitioner, in the order of [`Partitioner::NAMES`].
+    pub const ALL: [Partitioner; 2] = [Partitioner::Murmur2, Partitioner::Crc32];
+
+    /// The values of the setting.
+    pub const NAMES: [&str; 2] = ["murmur2", "crc32"];
+
+    /// Its value of the setting.
+    pub fn name(self) -> &'static str {
+        Partitioner::NAMES[self as usize]
+    }
+
+    /// `None` if no partitioner has this name.
+    pub fn from_name(name: &str) -> Option<Partitioner> {
+        Partitioner::ALL.into_iter().find(|partitioner| partitioner.name() == name)
+    }
+
+    /// The partition of a key among `count` partitions.
+    pub fn partition(self, key: &[u8], count: i32) -> i32 {
+        let hash = match self {
+            Partitioner::Murmur2 => (murmur2(key) & i32::MAX).cast_unsigned(),
+            Partitioner::Crc32 => crc32_iso_hdlc(key),
+        };
+        (hash % count.max(1).cast_unsigned()).cast_signed()
+    }
+}
 
 /// Kafka's variant of MurmurHash2 (seed `0x9747b28c`, 32 bits, little-endian).
 fn murmur2(bytes: &[u8]) -> i32 {

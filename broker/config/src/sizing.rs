@@ -26,7 +26,7 @@ impl Share {
     /// The HTTP/2 windows of producers that have to wait.
     pub const WINDOWS: Share = Share(4);
     /// Left free for the state of connections. Thousands of them also use what the other shares leave.
-    pub const CONNECTIONS: Share = Share(4);
+    pub const CONNECTIONS: Share = Share(3);
     /// The state of open requests and streams.
     pub const STREAMS: Share = Share(4);
     pub const KAFKA_SESSIONS: Share = Share(1);
@@ -36,6 +36,8 @@ impl Share {
     const PEER_BACKLOG: Share = Share(2);
     const CATCH_UP: Share = Share(1);
     const KEY_MAPS: Share = Share(2);
+    /// The entries of key indexes that are not in files yet, and the batches that lookups have decoded.
+    pub const KEY_INDEXES: Share = Share(1);
     const UPLOADS: Share = Share(2);
     pub const REMOTE_CACHE: Share = Share(4);
     pub const QUEUE_CACHE: Share = Share(1);
@@ -176,6 +178,7 @@ mod tests {
             Share::PEER_BACKLOG,
             Share::CATCH_UP,
             Share::KEY_MAPS,
+            Share::KEY_INDEXES,
             Share::UPLOADS,
             Share::REMOTE_CACHE,
             Share::QUEUE_CACHE,

@@ -10,10 +10,12 @@ use caudal_broker_base::nearest::nearest;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::compaction::CompactionConfig;
 use caudal_proto::batch::Codec;
+use caudal_proto::partitioner::Partitioner;
 
 use super::topic_defaults::TopicDefaults;
 use crate::limits::{BATCH_BYTES_CEILING, BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 
+pub(super) mod key_index;
 mod keys;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,10 @@ pub struct TopicConfig {
     /// Whether `import.source` is set: only imports change the log.
     pub importing: bool,
     pub validation: Validation,
+    /// `key.index`.
+    pub has_key_index: bool,
+    /// `key.partitioner`.
+    pub partitioner: Partitioner,
 }
 
 impl Default for TopicConfig {
@@ -85,6 +91,8 @@ impl Default for TopicConfig {
             tiering: Tiering::default(),
             importing: false,
             validation: Validation::default(),
+            has_key_index: false,
+            partitioner: Partitioner::default(),
         }
     }
 }

@@ -22,6 +22,7 @@ fn response(id: u8, leaders: &[(Option<i32>, i32)]) -> wire::GetMetadataResponse
             partitions: partitions.collect(),
             max_message_bytes: 1000,
             compacted: false,
+            partitioner: String::new(),
             error: None,
         }],
         ..Default::default()

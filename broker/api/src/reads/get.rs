@@ -63,6 +63,7 @@ async fn scan_all(
             mode: ScanMode::Latest.into(),
             keys: request.keys.clone(),
             max_scan_bytes: request.max_scan_bytes,
+            has_awaited_markers: true,
         };
         let results =
             context.relay_scan(scan, PATIENCE).await.map_err(|refusal| partition_error(&refusal))?;

@@ -34,5 +34,6 @@ fn recency(record: &v1::StoredRecord) -> (Option<i64>, i32) {
 }
 
 fn scan_item(topic: TopicId, partition: i32, offset: Option<i64>, end_offset: Option<i64>) -> v1::ScanItem {
-    v1::ScanItem { topic: Some(locate::identified(topic)), partition: Some(partition), offset, end_offset }
+    let topic = Some(locate::identified(topic));
+    v1::ScanItem { topic, partition: Some(partition), offset, end_offset, keys: Vec::new() }
 }

@@ -162,7 +162,7 @@ impl TopicRead {
 
         let mode = if self.newest_first { ScanMode::Backward } else { ScanMode::Forward };
         let request =
-            v1::ScanRequest { items, mode: mode.into(), keys: self.keys.clone(), max_scan_bytes: 0 };
+            v1::ScanRequest { items, mode: mode.into(), keys: self.keys.clone(), ..Default::default() };
         let results = self.context.relay_scan(request, PATIENCE).await;
 
         self.is_stalled = true;

@@ -2,7 +2,7 @@
 
 use caudal_proto::batch::Codec;
 
-use super::{Durability, TopicConfig, tiering, validation};
+use super::{Durability, TopicConfig, key_index, tiering, validation};
 use crate::limits::{
     BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
 };
@@ -301,6 +301,8 @@ pub static KEYS: &[TopicKey] = &[
         "The source of a migration or restore that is in progress. While it is set, the topic is read-only for clients \
          and retention does not apply. It is set when the topic is created, and cannot be set again once it is removed.",
     ),
+    key_index::INDEX,
+    key_index::PARTITIONER,
     validation::KEY,
     validation::VALUE,
     validation::SUBJECT,

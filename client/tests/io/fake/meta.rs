@@ -59,6 +59,7 @@ fn metadata(state: &State, reference: &wire::TopicRef) -> wire::TopicMetadata {
         partitions: partitions.collect(),
         max_message_bytes: topic.max_message_bytes,
         compacted: false,
+        partitioner: String::new(),
         name,
         error: None,
     }
