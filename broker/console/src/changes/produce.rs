@@ -4,8 +4,7 @@ mod draft;
 mod encoding;
 
 use caudal_broker_api::access::Operation;
-use caudal_broker_api::topics::{partition_id, topic_id_bytes};
-use caudal_proto::partitioner::by_key;
+use caudal_broker_api::topics::{Topic, partition_id, topic_id_bytes};
 use caudal_proto::v1::{self, Reason};
 use maud::{Markup, html};
 
@@ -58,7 +57,7 @@ fn form(call: &Call, target: &Target, schemas: &Schemas, initial: &Fields) -> Ma
             (field("headers_format", "Headers format").initial(initial.headers_format).select(&ENCODINGS))
         }
         (field("partition", "Partition").placeholder("By key")
-            .hint("By default, the partition that Kafka's Java client chooses for the key.").input())
+            .hint("By default, the partition that the topic's key.partitioner chooses for the key.").input())
     }
 }
 
@@ -73,7 +72,7 @@ async fn run(
     let command = schemas.options(call, Command::new("produce").option_if("--partition", chosen));
     let command = draft.command(&call.topic, command);
     let (draft, details) = schemas.encode(call, draft).await?;
-    let keyed = chosen.or(draft.0.key.as_ref().map(|key| by_key(key, partitions)));
+    let keyed = partition(&target.topic, draft.0.key.as_deref(), chosen)?;
     if validate_only {
         partition_id(&target.topic, keyed.or(Some(0)))?;
         let place = keyed.map_or("any partition".to_owned(), |partition| format!("partition {partition}"));
@@ -109,4 +108,18 @@ async fn run(
     let record = call.options.record_url(&call.topic, "/record", receipt.partition, receipt.base_offset);
     let next = vec![("Open record", record), ("Produce another", url("/produce")), ("Open topic", url(""))];
     Ok(Effect { next, details, ..Effect::new(String::new(), did, command) })
+}
+
+/// The chosen partition, or else that of the key. The broker has no dry run for records, so its rule for indexed topics is repeated.
+fn partition(topic: &Topic, key: Option<&[u8]>, chosen: Option<i32>) -> Result<Option<i32>, Failure> {
+    let of_key = key.map(|key| topic.config.partitioner.partition(key, topic.partition_count()));
+    match (chosen, of_key) {
+        (Some(chosen), Some(of_key)) if topic.config.has_key_index && chosen != of_key => {
+            Err(Failure::invalid(format!(
+                "the key belongs in partition {of_key}, not {chosen}, and topic {} has key.index=true: leave the partition empty",
+                topic.name
+            )))
+        }
+        _ => Ok(chosen.or(of_key)),
+    }
 }

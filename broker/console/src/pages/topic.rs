@@ -148,7 +148,7 @@ pub(crate) async fn partitions(call: &Call) -> Outcome {
         numeric("Size"),
     ];
     let add = html! {
-        @if call.offers(Right::topic(Operation::Alter, &call.topic)) {
+        @if !heading.topic.config.has_key_index && call.offers(Right::topic(Operation::Alter, &call.topic)) {
             a.button.small href=(url("/add-partitions")) { "Add partitions" }
         }
     };
