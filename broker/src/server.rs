@@ -48,6 +48,7 @@ use crate::log::{Fatal, Folder, FolderError, Fs, Home, journal, meta};
 use crate::node::Identity;
 use crate::runtime::clock::Clock;
 use crate::runtime::disk::catch_up::CatchUpReader;
+use crate::runtime::disk::indexer::Indexer;
 use crate::runtime::disk::journaling::JournalPermit;
 use crate::runtime::disk::readers::Readers;
 use crate::runtime::disk::scrub::Scrubber;
@@ -494,6 +495,7 @@ impl Broker {
                 ended = self.watch_cluster() => outcome = ended,
                 node = reverted::watch_sole_voter(&self.transport, &self.views) => outcome = Err(ServeError::Outdated { node }),
                 () = self.scrubber().run() => {}
+                () = self.indexer().run() => {}
                 () = clock_watch::watch(self.clock, Arc::clone(&self.views)) => {}
                 () = memory::watch() => {}
                 () = self.drain_after(shutdown) => {}
@@ -537,6 +539,18 @@ impl Broker {
             Some(error) = second_cluster => return Err(error.into()),
         }
         Ok(())
+    }
+
+    fn indexer(&self) -> Indexer {
+        Indexer {
+            views: Arc::clone(&self.views),
+            mailboxes: Arc::clone(&self.mailboxes),
+            disk_budget: Arc::clone(&self.meters.disk_budget),
+            life: Arc::clone(&self.life),
+            clock: self.clock,
+            fs: Arc::clone(&self.fs),
+            root: self.folder.root().to_owned(),
+        }
     }
 
     fn scrubber(&self) -> Scrubber {

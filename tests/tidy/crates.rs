@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 17] = [
+const LAYERS: [&str; 18] = [
     "base",
     "fs",
     "log",
+    "keys",
     "tiered",
     "queues",
     "state",

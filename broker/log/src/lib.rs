@@ -82,8 +82,8 @@ pub use meta_change::{Inherited, Jumped, MARK_UNKNOWN, MetaChange, MetaField, Pa
 pub use peek::{Peeked, peek};
 pub use producers::{OpenTransaction, ProducerFrame};
 pub use reader::{
-    Dates, Exported, Fate, Loader, ReadBatches, ReadError, ReadLimit, Reader, Scanned, TermEnd, Uncached,
-    UncachedBlock, UncommittedTail, Visibility,
+    Dates, Exported, Fate, Loader, ReadBatches, ReadError, ReadLimit, Reader, Revision, Scanned, TermEnd,
+    Uncached, UncachedBlock, UncommittedTail, Visibility,
 };
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Loan, Progress, Rebuild, Stretch};

@@ -14,6 +14,7 @@
 //! <root>/removed/<number>                      removed files that still use disk space
 //! <root>/discarded/<topic id>.<partition>/     what replicas of a partition have discarded
 //!     <number>-<commit index>/                 one log, or a part of one, with the layout of a home
+//! <root>/keys/<topic id>.<partition>/          the key index of a replica
 //! <root>/topics/<topic id>/<partition>/        one partition's home
 //!     snapshot-<index, 20 digits>.snap         a state machine's snapshot
 //!     <number, 10 digits>.clean                a clean file of a compacted topic
@@ -95,6 +96,16 @@ pub fn discarded_dir(root: &Path, partition: PartitionId) -> PathBuf {
 pub fn discarded_partition(name: &str) -> Option<PartitionId> {
     let (topic, partition) = name.split_once('.')?;
     Some(PartitionId { topic: TopicId(topic.parse().ok()?), partition: partition.parse().ok()? })
+}
+
+/// The directory of all key indexes.
+pub fn key_index_root(root: &Path) -> PathBuf {
+    root.join("keys")
+}
+
+/// The directory of one replica's key index.
+pub fn key_index_dir(root: &Path, partition: PartitionId) -> PathBuf {
+    key_index_root(root).join(format!("{}.{}", partition.topic, partition.partition))
 }
 
 /// How far the meta log was synced.

@@ -3,6 +3,7 @@
 pub mod catch_up;
 pub mod cleaner;
 pub mod data_format;
+pub mod indexer;
 pub mod journaling;
 pub mod open_files;
 pub mod readers;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId, Term};
+use caudal_broker_keys::KeyIndex;
 use caudal_broker_log::{Reader, Visibility};
 use caudal_broker_node::Published;
 use caudal_broker_shard::follower_reads::Follower;
@@ -32,7 +33,7 @@ pub struct PartitionState {
     pub quarantined: bool,
 }
 
-/// The published state of one partition. Only its shard writes it.
+/// The published state of one partition. Only its shard writes it, except for the key index.
 pub struct PartitionView {
     pub id: PartitionId,
     /// The topic's name.
@@ -49,6 +50,7 @@ pub struct PartitionView {
     state: ArcSwap<PartitionState>,
     config: ArcSwap<TopicConfig>,
     reader: ArcSwapOption<Reader>,
+    key_index: ArcSwapOption<KeyIndex>,
     /// The waiting requests of each shard's connections.
     watchers: Box<[Watchers]>,
     /// The requests that wait for a repair, in the same way.
@@ -92,6 +94,7 @@ impl PartitionView {
             state: ArcSwap::from_pointee(state),
             config: ArcSwap::new(config),
             reader: ArcSwapOption::empty(),
+            key_index: ArcSwapOption::empty(),
             watchers: (0..shards).map(|_| Watchers::default()).collect(),
             waiting_for_repair: (0..shards).map(|_| Watchers::default()).collect(),
         }
@@ -184,6 +187,15 @@ impl PartitionView {
     /// The log's reader; `None` while the log is not open.
     pub fn reader(&self) -> Option<Arc<Reader>> {
         self.reader.load_full()
+    }
+
+    /// `None` unless the topic has a key index, and the indexer has opened it.
+    pub fn key_index(&self) -> Option<Arc<KeyIndex>> {
+        self.key_index.load_full()
+    }
+
+    pub(crate) fn set_key_index(&self, index: Option<Arc<KeyIndex>>) {
+        self.key_index.store(index);
     }
 
     /// Takes in the state that the state machine published. Returns whether anything except offsets has changed.
