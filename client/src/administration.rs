@@ -10,8 +10,9 @@ pub mod topics {
     };
     pub use crate::topic::{
         ConfigChange, ConfigEntry, ConfigSource, CreateOptions, CreatedTopic, DeletedTopic, Each,
-        EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction, PartitionDescription,
-        TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore, TrimmedPartition,
+        EachPartition, KeyIndexState, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction,
+        PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore,
+        TrimmedPartition,
     };
 }
 

@@ -130,6 +130,20 @@ pub struct TopicDescription {
     pub configs: Vec<ConfigEntry>,
     /// Ordered by number.
     pub partitions: Vec<PartitionDescription>,
+    /// `None` unless the topic has the setting `key.index`.
+    pub key_index: Option<KeyIndexState>,
+}
+
+/// The state of a topic's key index.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyIndexState {
+    /// Every partition is indexed, and all keys are in their own partitions.
+    pub active: bool,
+    /// For people: `active`, or the progress, or why it is not active.
+    pub state: String,
+    /// The size of the files of one replica of each partition.
+    pub bytes: u64,
 }
 
 /// The progress of compaction on one replica.

@@ -4,8 +4,9 @@ use caudal_proto::v1 as wire;
 
 use crate::error::{Error, ErrorKind};
 use crate::topic::{
-    ConfigChange, ConfigEntry, ConfigSource, CreatedTopic, DeletedTopic, NewTopic, PartitionCompaction,
-    PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimmedPartition,
+    ConfigChange, ConfigEntry, ConfigSource, CreatedTopic, DeletedTopic, KeyIndexState, NewTopic,
+    PartitionCompaction, PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary,
+    TrimmedPartition,
 };
 
 /// The error for an answer that breaks the API's contract.
@@ -90,6 +91,11 @@ pub(crate) fn description(topic: wire::TopicDescription) -> (String, Result<Topi
         internal: topic.internal,
         configs: topic.configs.into_iter().map(config_entry).collect(),
         partitions: topic.partitions.into_iter().map(partition).collect(),
+        key_index: topic.key_index.map(|wire::TopicKeyIndex { active, state, bytes }| KeyIndexState {
+            active,
+            state,
+            bytes,
+        }),
     });
     (name, answer)
 }

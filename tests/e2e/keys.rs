@@ -3,6 +3,7 @@
 mod cli;
 mod get;
 mod http;
+mod index;
 mod read;
 mod sdk;
 

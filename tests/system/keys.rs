@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use caudal_harness::{Cluster, Fixture, wait};
+use caudal_proto::partitioner::Partitioner;
 use caudal_proto::v1::{self, ReadRequest};
 use caudal_tests::access::{Grpc, Secured, TOPIC, on_topic};
 use caudal_tests::keys::{change, history, text, write};
+use caudal_tests::migrate::Sites;
 use caudal_tests::sdk;
 use tonic::Code;
 
 fn start() -> (Cluster, Vec<Grpc>) {
-    let cluster = Fixture::new().topic(format!("{TOPIC} -p 1 -r 3")).cluster(3);
+    let cluster = Fixture::new().topic(format!("{TOPIC} -p 1 -r 3 -c key.index=true")).cluster(3);
     let brokers = cluster.brokers.iter().map(|broker| Grpc::over(broker.channel())).collect();
     (cluster, brokers)
 }
@@ -127,4 +129,62 @@ async fn a_committed_transaction_is_seen_although_its_marker_was_lost_in_a_crash
     secured.brokers[at].kill().unwrap();
     secured.brokers[at].restart().unwrap();
     assert_eq!(first_result(&secured.operator_at(at), "a").await, "a=committed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_active_index_needs_only_the_partition_of_the_key() {
+    let mut secured = Secured::start(3, &[]);
+    secured.ok(format!("topic delete {TOPIC} --yes"));
+    secured.place(TOPIC, &[&[1], &[2]]).await;
+    secured.ok(format!("topic alter {TOPIC} -c key.index=true"));
+    let key_in = |partition| {
+        (0..)
+            .map(|n| format!("k{n}"))
+            .find(|key| Partitioner::Murmur2.partition(key.as_bytes(), 2) == partition)
+    };
+    let [reachable, unreachable] = [0, 1].map(|partition| key_in(partition).unwrap());
+    write(&sdk::connect(&secured).await, &format!("{reachable}=1 {unreachable}=2")).await;
+
+    // The third broker has no replica. It has finished a check of the placement when a get no longer waits for a frozen leader.
+    let grpc = secured.operator_at(secured.position(3));
+    let other = secured.position(2);
+    wait::until_async("gets are routed", async || {
+        assert_eq!(first_result(&grpc, &reachable).await, format!("{reachable}=1"));
+        wait::pause_async(Duration::from_millis(100)).await;
+        secured.brokers[other].pause().unwrap();
+        let result = tokio::time::timeout(Duration::from_secs(1), grpc.latest(&reachable)).await;
+        secured.brokers[other].go_on().unwrap();
+        wait::equal(result??, format!("{reachable}=1"))
+    })
+    .await;
+
+    secured.brokers[other].kill().unwrap();
+    let request = tokio::time::timeout(Duration::from_secs(2), grpc.latest(&unreachable)).await;
+    assert!(!matches!(request, Ok(Ok(_))), "{request:?}");
+    assert_eq!(first_result(&grpc, &reachable).await, format!("{reachable}=1"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_answers_as_its_source_does_before_and_after_a_failover() {
+    let sites = Sites::start();
+    sites.source.ok(format!("topic create {TOPIC} -p 3 -c key.index=true -c key.partitioner=crc32"));
+    write(&sdk::connect(&sites.source).await, "a=1 b=1 gone=1 a=2 gone=NULL").await;
+    let copying = sites.spawn("");
+    let standby = Grpc::over(sites.target.channel());
+    wait::until_async("it has the records", async || {
+        wait::equal(standby.latest("a b gone").await?, "a=2 b=1 -")
+    })
+    .await;
+
+    drop(copying);
+    sites.finish("").success().unwrap();
+    wait::until("the index is active", || {
+        wait::equal(
+            sites.target.json(format!("topic describe {TOPIC}"))["topics"][0]["key_index"]["active"].clone(),
+            true,
+        )
+    });
+    write(&sdk::connect(&sites.target).await, "b=2").await;
+    assert_eq!(standby.latest("a b gone").await.unwrap(), "a=2 b=2 -");
+    assert_eq!(standby.read_to_end(history("b")).await.unwrap().0, "b=1 b=2");
 }

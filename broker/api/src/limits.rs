@@ -488,6 +488,12 @@ pub const GET_SCAN_BYTES_MAX: usize = 1024 * 1024 * 1024;
 /// The same in time. It is well below [`RELAY_MS`], so that the client learns of the limit, and not of a timeout.
 pub const GET_SCAN_MS: u64 = 10_000;
 
+/// How often a broker that serves gets for an indexed topic checks that all its keys are in their own partitions.
+pub const ROUTE_CHECK_MS: u64 = 1_000;
+
+/// The same while the index is being built.
+pub const ROUTE_RETRY_MS: u64 = 100;
+
 /// What one broker scans for a `Read` before it reports its progress.
 pub const SCAN_STEP_BYTES: usize = 32 * 1024 * 1024;
 

@@ -37,6 +37,7 @@ use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
+use crate::reads::Routes;
 use crate::records::RecordMemory;
 use crate::relay::RelayMemory;
 use crate::remote::Connections;
@@ -93,6 +94,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         records: RecordMemory::new(views.sizing),
         relay: RelayMemory::new(polling),
         webhooks,
+        reads: Routes::default(),
         statistics: Statistics::new(Arc::clone(&meters)),
         groups: GroupMemory::new(Arc::clone(&meters.groups)),
         extension: Extensions::new(tls, meters.shards.len()),

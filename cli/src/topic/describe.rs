@@ -48,6 +48,8 @@ enum TopicDocument {
         internal: bool,
         records: i64,
         bytes: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        key_index: Option<KeyIndexDocument>,
         configs: Vec<ConfigDocument>,
         partitions: Vec<PartitionDocument>,
         problems: Vec<ProblemDocument>,
@@ -59,6 +61,13 @@ enum TopicDocument {
         name: String,
         error: ErrorDocument,
     },
+}
+
+#[derive(Serialize)]
+struct KeyIndexDocument {
+    active: bool,
+    state: String,
+    bytes: u64,
 }
 
 #[derive(Serialize)]
@@ -183,6 +192,11 @@ fn found(
         internal: topic.internal,
         records,
         bytes: topic.partitions.iter().map(|p| p.bytes).sum(),
+        key_index: topic.key_index.map(|it| KeyIndexDocument {
+            active: it.active,
+            state: it.state,
+            bytes: it.bytes,
+        }),
         configs: topic
             .configs
             .into_iter()
@@ -248,6 +262,7 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
             replicas,
             records,
             bytes,
+            key_index,
             configs,
             partitions,
             problems,
@@ -274,6 +289,10 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         if !tiered.is_empty() {
             let bytes: u64 = tiered.iter().map(|(_, remote)| remote.bytes).sum();
             facts.row(["remote-bytes".to_owned(), total(format!("{bytes} ({})", show_size(bytes)))]);
+        }
+        if let Some(KeyIndexDocument { state, bytes, .. }) = key_index {
+            facts.row(["key-index".to_owned(), state.clone()]);
+            facts.row(["key-index-bytes".to_owned(), total(format!("{bytes} ({})", show_size(*bytes)))]);
         }
         context.print_table(&facts)?;
         crate::context::print(b"\n")?;

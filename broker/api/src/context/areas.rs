@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::extension::Extensions;
 use crate::groups::GroupMemory;
+use crate::reads::Routes;
 use crate::records::RecordMemory;
 use crate::relay::RelayMemory;
 use crate::remote::outages::Outages;
@@ -18,6 +19,7 @@ pub(crate) struct Areas {
     pub records: RecordMemory,
     pub relay: RelayMemory,
     pub webhooks: Arc<Webhooks>,
+    pub reads: Routes,
     pub statistics: Statistics,
     pub groups: GroupMemory,
     pub extension: Extensions,

@@ -29,20 +29,30 @@ pub(super) async fn confirmed(
     topic: TopicId,
     partition_count: i32,
 ) -> Result<Vec<End>, PartitionError> {
-    let not_ready = |_| partition_error(&Refusal::LeaderNotReady);
-    let topic =
-        timeout(PATIENCE, with_partitions(context, topic, partition_count)).await.map_err(not_ready)??;
+    let topic = with_partitions(context, topic, partition_count).await?;
     let ends = list(context, &topic).await?;
     if ends.iter().all(|end| end.last_stable >= end.high_watermark) {
         return Ok(ends);
     }
 
-    // A producer learns of its commit before the partitions do, so a transaction that looks open may be committed.
-    timeout(PATIENCE, wait_for_markers(context, topic.id)).await.map_err(not_ready)??;
+    wait_for_markers(context, topic.id).await?;
     list(context, &topic).await
 }
 
-async fn with_partitions(
+async fn patiently<T>(wait: impl Future<Output = Result<T, PartitionError>>) -> Result<T, PartitionError> {
+    timeout(PATIENCE, wait).await.map_err(|_| partition_error(&Refusal::LeaderNotReady))?
+}
+
+/// The topic, once this broker knows that it has `count` partitions.
+pub(super) async fn with_partitions(
+    context: &RequestContext,
+    id: TopicId,
+    count: i32,
+) -> Result<Arc<Topic>, PartitionError> {
+    patiently(poll_partitions(context, id, count)).await
+}
+
+async fn poll_partitions(
     context: &RequestContext,
     id: TopicId,
     count: i32,
@@ -74,7 +84,13 @@ async fn list(context: &RequestContext, topic: &Topic) -> Result<Vec<End>, Parti
 }
 
 /// Waits until every transaction that is committed now has its markers in the topic. Open transactions are not waited for.
-async fn wait_for_markers(context: &RequestContext, topic: TopicId) -> Result<(), PartitionError> {
+///
+/// A producer learns of its commit before the partitions do, so a transaction that looks open may be committed.
+pub(super) async fn wait_for_markers(context: &RequestContext, topic: TopicId) -> Result<(), PartitionError> {
+    patiently(poll_markers(context, topic)).await
+}
+
+async fn poll_markers(context: &RequestContext, topic: TopicId) -> Result<(), PartitionError> {
     // The caller needs no permission on other users' transactional ids, and learns nothing about them.
     let broker = context.as_broker();
     let request = v1::ListTransactionsRequest { unfinished_only: true, local_only: false };

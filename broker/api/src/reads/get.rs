@@ -1,12 +1,13 @@
-//! `Get`: the latest record of each of some keys, among all partitions of a topic.
+//! `Get`: the latest record of each of some keys, from the partitions that may hold it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_state::Topic;
 use caudal_proto::v1::{self, PartitionError, ScanMode, StoredRecord};
 
-use super::{PATIENCE, ends, recency, scan_item, set_version};
+use super::{PATIENCE, ends, recency, routes, scan_item, set_version};
 use crate::errors::{Refusal, invalid, partition_error};
 use crate::limits::GET_BYTES_MAX;
 use crate::records::scan;
@@ -21,7 +22,7 @@ impl RequestContext {
             let rejected = |refusal| partition_error(&refusal);
             check(&request).map_err(rejected)?;
             let topic = self.find_topic(topic_ref(&request.topic)).await.map_err(rejected)?;
-            let latest = newest_by_key(scan_all(self, &topic, &request).await?);
+            let latest = newest_by_key(search(self, Arc::clone(&topic), &request).await?);
 
             let mut results = Vec::with_capacity(request.keys.len());
             for key in &request.keys {
@@ -45,40 +46,62 @@ fn check(request: &v1::GetRequest) -> Result<(), Refusal> {
     if request.keys.is_empty() {
         return Err(invalid("keys", "at least one key is required"));
     }
-    scan::check_keys("keys", &request.keys)
+    scan::check_keys("keys", request.keys.iter())
 }
 
-/// The last record of each key in each partition.
-async fn scan_all(
+/// The last record of each key in each partition that may hold it.
+async fn search(
     context: &RequestContext,
-    topic: &Topic,
+    mut topic: Arc<Topic>,
     request: &v1::GetRequest,
 ) -> Result<Vec<StoredRecord>, PartitionError> {
-    let mut partition_count = topic.partition_count();
+    let mut is_routed = routes::is_routed(context, &topic);
+    let mut has_awaited_markers = false;
     loop {
-        let ends = ends::confirmed(context, topic.id, partition_count).await?;
-        let items = (0..).zip(&ends).map(|(at, end)| scan_item(topic.id, at, None, Some(end.high_watermark)));
+        let (items, keys) = match is_routed {
+            true => (routed_items(&topic, &request.keys), Vec::new()),
+            false => (routes::all_items(&topic), request.keys.clone()),
+        };
+        let mode = ScanMode::Latest.into();
         let scan = v1::ScanRequest {
-            items: items.collect(),
-            mode: ScanMode::Latest.into(),
-            keys: request.keys.clone(),
+            items,
+            mode,
+            keys,
             max_scan_bytes: request.max_scan_bytes,
-            has_awaited_markers: true,
+            has_awaited_markers,
         };
         let results =
             context.relay_scan(scan, PATIENCE).await.map_err(|refusal| partition_error(&refusal))?;
-
-        let mut records = Vec::new();
-        for result in results {
-            result.error.map_or(Ok(()), Err)?;
-            partition_count = partition_count.max(result.partition_count);
-            records.extend(result.records);
+        if let Some(error) = results.iter().find_map(|result| result.error.clone()) {
+            return Err(error);
         }
-        // Otherwise a leader knows of added partitions, which may have newer records.
-        if partition_count as usize <= ends.len() {
-            return Ok(records);
+
+        let partition_count = results.iter().map(|result| result.partition_count).max().unwrap_or(0);
+        if is_routed && !results.iter().all(|result| routes::is_placed_alike(&topic, result)) {
+            // A leader knows of settings that this broker does not, or the reverse.
+            is_routed = false;
+        } else if partition_count > topic.partition_count() {
+            // The added partitions may have newer records.
+            topic = ends::with_partitions(context, topic.id, partition_count).await?;
+        } else if results.iter().any(|result| result.needs_markers) {
+            Box::pin(ends::wait_for_markers(context, topic.id)).await?;
+            has_awaited_markers = true;
+        } else {
+            return Ok(results.into_iter().flat_map(|result| result.records).collect());
         }
     }
+}
+
+/// An item for each partition to which any of the keys belongs, with those keys.
+fn routed_items(topic: &Topic, keys: &[Bytes]) -> Vec<v1::ScanItem> {
+    let mut by_partition = BTreeMap::<i32, Vec<Bytes>>::new();
+    for key in keys {
+        let partition = topic.config.partitioner.partition(key, topic.partition_count());
+        by_partition.entry(partition).or_default().push(key.clone());
+    }
+
+    let item = |(partition, keys)| v1::ScanItem { keys, ..scan_item(topic.id, partition, None, None) };
+    by_partition.into_iter().map(item).collect()
 }
 
 fn newest_by_key(mut records: Vec<StoredRecord>) -> BTreeMap<Bytes, StoredRecord> {

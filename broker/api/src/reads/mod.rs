@@ -1,15 +1,17 @@
 //! Reads by key, and reads of whole topics, for clients that know no partitions and have no group (ADR 102).
 //!
-//! A read first has the leaders confirm the ends of all partitions, and then has them scan up to those ends.
+//! A stream first has the leaders confirm the ends of all partitions, and then has them scan up to those ends. A get is one call
+//! to each leader that it needs.
 //!
 //! # Invariants
 //! * A result includes every record that was committed before the request arrived.
-//! * A key has "no record" only if every partition was scanned to its start.
+//! * A key has "no record" only if every partition that may hold it was searched to its start.
 
 mod cursor;
 mod ends;
 mod get;
 mod lanes;
+mod routes;
 mod stream;
 
 use std::time::Duration;
@@ -17,6 +19,7 @@ use std::time::Duration;
 use caudal_broker_base::ids::TopicId;
 use caudal_proto::v1;
 
+pub(crate) use self::routes::Routes;
 pub use self::stream::TopicRead;
 use crate::limits::RELAY_MS;
 use crate::topics::locate;

@@ -63,7 +63,7 @@ fn check(request: &v1::ReadRequest) -> Result<(), Refusal> {
     if request.newest_first && (request.follow || request.start_at_end) {
         return Err(invalid("newest_first", "a backward read cannot follow the topic or skip its records"));
     }
-    scan::check_keys("key", request.key.as_slice())
+    scan::check_keys("key", request.key.iter())
 }
 
 fn first_lanes(request: &v1::ReadRequest, cursor: Option<&Cursor>, ends: &[End]) -> Result<Lanes, Refusal> {

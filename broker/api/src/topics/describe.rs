@@ -10,7 +10,7 @@ use caudal_broker_log::{CleanStatus, Epoch, Reader};
 use caudal_broker_state::{ConfigSource, PartitionPlacement, Topic};
 use caudal_proto::{methods, v1};
 
-use super::locate;
+use super::{key_index, locate};
 use crate::RequestContext;
 use crate::budget::turns::Steps;
 use crate::errors::reasons::partition_error;
@@ -42,18 +42,22 @@ impl RequestContext {
         room_for(self, "names", found.iter().flatten()).await?;
         self.confirm_missing(&found, |at| locate::named(&names[at])).await?;
         let (mut topics, mut steps) = (Vec::with_capacity(names.len()), self.steps());
-        for (name, topic) in names.iter().zip(found) {
+        for (name, topic) in names.iter().zip(&found) {
             topics.push(match topic {
-                Ok(topic) => describe_topic(self, &topic, &mut steps).await,
+                Ok(topic) => describe_topic(self, topic, &mut steps).await,
                 Err(refusal) => v1::TopicDescription {
                     name: shown(name),
-                    error: Some(partition_error(&refusal)),
+                    error: Some(partition_error(refusal)),
                     ..v1::TopicDescription::default()
                 },
             });
         }
         if !self.is_forwarded() {
             self.add_remote_offsets(names, &mut topics).await;
+        }
+        for (described, topic) in topics.iter_mut().zip(found) {
+            described.key_index =
+                topic.ok().and_then(|topic| key_index::of_topic(&topic, &described.partitions));
         }
         Ok(v1::DescribeTopicsResponse { topics })
     }
@@ -77,6 +81,7 @@ impl RequestContext {
                     if remote_leader(here) == Some(node.0) {
                         (here.log_start, here.high_watermark) = (there.log_start, there.high_watermark);
                         (here.bytes, here.compaction) = (there.bytes, there.compaction);
+                        here.key_index = there.key_index;
                     }
                 }
             }
@@ -130,6 +135,7 @@ async fn describe_topic(
         partitions,
         error: None,
         has_default_replicas: topic.has_default_replicas,
+        key_index: None,
     }
 }
 
@@ -167,6 +173,7 @@ fn describe_partition(
         log_start: view.log_start().0,
         high_watermark: view.high_watermark().0,
         compaction: reader.as_ref().filter(|_| is_compacted).map(|reader| compaction(reader.clean_status())),
+        key_index: key_index::of_replica(&view),
         remote_conflict: reader.as_deref().and_then(remote_conflict),
         bytes: reader.map_or(0, |reader| reader.bytes()),
         damaged: damage

@@ -68,6 +68,7 @@ async fn topics(context: &RequestContext, asked: &[v1::TopicRef]) -> Result<Vec<
 async fn known(context: &RequestContext, topic: &Topic, steps: &mut Steps<'_>) -> v1::TopicMetadata {
     v1::TopicMetadata {
         partitioner: topic.config.partitioner.name().to_owned(),
+        has_key_index: topic.config.has_key_index,
         name: topic.name.to_string(),
         topic_id: locate::topic_id(topic.id),
         partitions: steps.map(topic.placements(), |(id, placement)| partition(context, id, placement)).await,

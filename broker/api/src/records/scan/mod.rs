@@ -7,24 +7,26 @@
 mod matches;
 mod partition;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_state::Quota;
 use caudal_proto::v1::{self, ScanMode};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::matches::memory as record_memory;
 use self::partition::PartitionScan;
-use super::{PartitionHandle, Watcher};
+use super::{PartitionHandle, Watcher, list_offsets};
 use crate::RequestContext;
 use crate::errors::{Refusal, check_count, invalid, partition_error};
 use crate::limits::{
     GET_BYTES_MAX, GET_KEY_BYTES_MAX, GET_KEYS_MAX, GET_SCAN_BYTES_MAX, GET_SCAN_MS, ITEMS_PER_REQUEST_MAX,
     QUOTA_FETCH_WAIT_MS, SCAN_PAGE_BYTES, SCAN_STEP_BYTES, SCAN_STEP_MS, SCAN_WAIT_MS,
 };
+use crate::topics::key_index;
 
 /// What a request may still read and return, in all its partitions.
 struct Budget {
@@ -67,7 +69,7 @@ impl RequestContext {
     /// The request is invalid, or the caller is above its fetch quota.
     pub async fn scan_partitions(&self, request: v1::ScanRequest) -> Result<v1::ScanResponse, Refusal> {
         check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-        check_keys("keys", &request.keys)?;
+        check_keys("keys", request.items.iter().flat_map(|item| &item.keys).chain(&request.keys))?;
         match request.mode() {
             ScanMode::Unspecified => return Err(invalid("mode", "a known ScanMode is required")),
             ScanMode::Wait => {
@@ -82,16 +84,22 @@ impl RequestContext {
             slot.builds(SCAN_PAGE_BYTES).await;
         }
 
-        let keys = Arc::new(BTreeSet::from_iter(request.keys.iter().cloned()));
+        let mut steps = self.steps();
+        let mut partitions =
+            steps.map(&request.items, |item| self.partition(item.topic.as_ref(), item.partition)).await;
+        if request.mode() == ScanMode::Latest {
+            self.reject_unconfirmed(&mut partitions).await;
+        }
+
+        let key_set = |keys: &[Bytes]| Arc::new(BTreeSet::from_iter(keys.iter().cloned()));
+        let shared_keys = key_set(&request.keys);
         let mut budget = Budget::new(self, &request);
         let mut results = Vec::with_capacity(request.items.len());
-        let mut steps = self.steps();
-        for item in &request.items {
+        for (item, partition) in request.items.iter().zip(partitions) {
             steps.item().await;
-            let result = match self.partition(item.topic.as_ref(), item.partition) {
-                Ok(partition) => {
-                    scan_item(self, (&partition, item), request.mode(), &keys, &mut budget).await
-                }
+            let keys = if item.keys.is_empty() { Arc::clone(&shared_keys) } else { key_set(&item.keys) };
+            let result = match partition {
+                Ok(partition) => scan_item(self, (&partition, item), &request, &keys, &mut budget).await,
                 Err(refusal) => Err(refusal),
             };
             results.push(result.unwrap_or_else(|refusal| failed(partition_error(&refusal))));
@@ -99,6 +107,29 @@ impl RequestContext {
 
         self.slot().inspect(|slot| slot.built(results_memory(&results)));
         Ok(v1::ScanResponse { results })
+    }
+
+    /// Replaces the partitions that this broker may no longer lead with errors. The high watermarks of the others then include
+    /// every write that was acknowledged before this call.
+    async fn reject_unconfirmed(&self, partitions: &mut [Result<PartitionHandle, Refusal>]) {
+        let reject = |partitions: &mut [Result<PartitionHandle, Refusal>],
+                      refusals: BTreeMap<PartitionId, Refusal>| {
+            for partition in partitions {
+                if let Some(refusal) = partition.as_ref().ok().and_then(|it| refusals.get(&it.0.id)) {
+                    *partition = Err(refusal.clone());
+                }
+            }
+        };
+        let refusal = |PartitionHandle(view): &PartitionHandle| {
+            let checked = self.on_topic(&view.topic).and_then(|_| list_offsets::check_ready(self, view));
+            Some((view.id, checked.err()?))
+        };
+        reject(partitions, partitions.iter().flatten().filter_map(refusal).collect());
+
+        let replicated = partitions.iter().flatten().filter(|it| it.0.is_replicated()).map(|it| it.0.id);
+        let not_led = self.shards.not_led(replicated.collect()).await;
+        reject(partitions, not_led);
+        self.wait_for_acknowledged(partitions.iter().flatten().cloned().collect::<Vec<_>>()).await;
     }
 
     /// As for a fetch, the quota admits a whole request, and what it reads delays the next one.
@@ -137,14 +168,21 @@ impl RequestContext {
 async fn scan_item(
     context: &RequestContext,
     (partition, item): (&PartitionHandle, &v1::ScanItem),
-    mode: ScanMode,
+    request: &v1::ScanRequest,
     keys: &Arc<BTreeSet<Bytes>>,
     budget: &mut Budget,
 ) -> Result<v1::ScanResult, Refusal> {
     loop {
         let mut scan = PartitionScan::begin(context, &partition.0, budget)?;
-        let (records, next_offset) = match mode {
-            ScanMode::Latest => match scan.latest(keys, item.end_offset()).await? {
+        let (records, next_offset) = match request.mode() {
+            ScanMode::Latest if keys.is_empty() => {
+                let key_index = key_index::of_replica(&partition.0);
+                return Ok(v1::ScanResult { key_index, ..scan.into_result(Vec::new(), None) });
+            }
+            ScanMode::Latest if scan.has_unfinished_transaction() && !request.has_awaited_markers => {
+                return Ok(v1::ScanResult { needs_markers: true, ..scan.into_result(Vec::new(), None) });
+            }
+            ScanMode::Latest => match scan.latest(keys).await? {
                 Some(records) => (records, None),
                 // Each attempt uses the same budget, so this ends.
                 None => continue,
@@ -157,9 +195,12 @@ async fn scan_item(
 }
 
 /// Checks the keys of one request.
-pub(crate) fn check_keys(field: &str, keys: &[Bytes]) -> Result<(), Refusal> {
-    check_count(field, keys.len(), GET_KEYS_MAX)?;
-    let bytes: usize = keys.iter().map(Bytes::len).sum();
+pub(crate) fn check_keys<'a>(
+    field: &str,
+    keys: impl Iterator<Item = &'a Bytes> + Clone,
+) -> Result<(), Refusal> {
+    check_count(field, keys.clone().count(), GET_KEYS_MAX)?;
+    let bytes: usize = keys.map(Bytes::len).sum();
     if bytes > GET_KEY_BYTES_MAX {
         return Err(invalid(
             field,

@@ -1,6 +1,7 @@
 //! Scans the committed records of one partition, forwards or backwards.
 //!
 //! A log can only be read forwards. A backward scan reads *windows* of offsets, each of which ends where the previous one began.
+//! Where the partition's key index covers the offsets, it replaces the reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,8 +9,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
+use caudal_broker_keys::{Order, Query, Step};
 use caudal_broker_log::{ReadBatches, ReadLimit, Reader, Visibility};
 use caudal_broker_runtime::views::partition_view::PartitionView;
+use caudal_broker_state::TopicConfig;
 use caudal_proto::batch::Header;
 use caudal_proto::v1::{self, ScanMode, StoredRecord};
 
@@ -70,6 +73,9 @@ impl<'a> PartitionScan<'a> {
     ) -> v1::ScanResult {
         records.iter_mut().for_each(|record| record.partition = self.view.id.partition);
         let topic = self.context.views.topic_by_id(self.view.id.topic);
+        let is_placing = |config: &TopicConfig| config.has_key_index && !config.importing;
+        let placed_by =
+            self.view.with_config(|config| is_placing(config).then_some(config.partitioner.name()));
         v1::ScanResult {
             records,
             next_offset,
@@ -77,20 +83,17 @@ impl<'a> PartitionScan<'a> {
             last_stable_offset: self.last_stable,
             tombstones_to: self.reader.tombstones_to().0,
             partition_count: topic.map_or(0, |topic| topic.partition_count()),
-            error: None,
+            placed_by: placed_by.unwrap_or_default().to_owned(),
+            ..Default::default()
         }
     }
 
+    pub(super) fn has_unfinished_transaction(&self) -> bool {
+        self.last_stable < self.high_watermark
+    }
+
     /// The last record of each key that has one, including tombstones. `None` if the scan must be repeated.
-    pub(super) async fn latest(
-        &mut self,
-        keys: &Keys,
-        confirmed_end: i64,
-    ) -> Result<Option<Vec<StoredRecord>>, Refusal> {
-        // This broker has lost its leadership without noticing.
-        if self.high_watermark < confirmed_end {
-            return Err(Refusal::LeaderNotReady);
-        }
+    pub(super) async fn latest(&mut self, keys: &Keys) -> Result<Option<Vec<StoredRecord>>, Refusal> {
         self.find_open_transactions().await?;
 
         let first_offset = self.log_start;
@@ -99,7 +102,7 @@ impl<'a> PartitionScan<'a> {
         let mut end = self.high_watermark;
         while end > self.log_start && !missing.is_empty() {
             self.check_budget()?;
-            let matches = self.search_window(ScanMode::Latest, &missing, end).await?;
+            let matches = self.search_below(ScanMode::Latest, &missing, end).await?;
             if matches.is_overfull() {
                 return Err(too_many_bytes(&self.view.topic));
             }
@@ -131,7 +134,7 @@ impl<'a> PartitionScan<'a> {
 
         let mut records = Vec::new();
         while end > self.log_start && self.may_continue() {
-            let matches = match self.search_window(ScanMode::Backward, keys, end).await {
+            let matches = match self.search_below(ScanMode::Backward, keys, end).await {
                 Ok(matches) => matches,
                 // The next scan begins here, and reports the error.
                 Err(_) if !records.is_empty() => break,
@@ -165,7 +168,9 @@ impl<'a> PartitionScan<'a> {
         let mut matches = Matches::new(ScanMode::Forward, keys, offsets, start, self.budget.response_bytes);
         let mut from = start;
         while from < matches.offsets.end && !self.budget.is_spent(self.context) {
-            match self.read_committed(from, self.last_stable).await {
+            // The index can end a step in the middle of a batch.
+            matches.offsets.start = from;
+            match self.read_forward(keys, from..matches.offsets.end).await {
                 Ok(read) => (matches, from) = self.search(matches, read).await?,
                 // The next scan begins here, and reports the error.
                 Err(_) if from > start => break,
@@ -188,23 +193,62 @@ impl<'a> PartitionScan<'a> {
             false if self.budget.is_spent(self.context) => format!("{} s", GET_SCAN_MS / 1000),
             false => return Ok(()),
         };
-        let advice =
-            "compact the topic or shorten its retention, or read the key's history, which has no such limit";
+        let advice = match self.view.with_config(|config| config.has_key_index) {
+            true => {
+                "request fewer keys at a time, or wait until `caudal topic describe` shows its key index as active"
+            }
+            false => "set key.index=true on the topic, or read the key's history, which has no such limit",
+        };
         Err(Refusal::ScanLimit { topic: self.view.topic.to_string(), limit, advice })
     }
 
-    /// The newest offsets below `end` that may hold one of the keys. No offset between them and `end` holds one.
-    fn candidates(&self, end: i64) -> Range<i64> {
-        end.saturating_sub(self.window_offsets).max(self.log_start).min(end)..end
+    /// The committed batches of the first of some offsets, without other keys if the index covers them. It always advances.
+    async fn read_forward(&self, keys: &Keys, offsets: Range<i64>) -> Result<ReadBatches, Refusal> {
+        match self.consult_index(Order::Forward, keys, offsets).await? {
+            Step::Searched { offsets, batches, read_bytes } => Ok(as_read(batches, offsets.end, read_bytes)),
+            Step::Unindexed(offsets) => self.read_committed(offsets.start, self.last_stable).await,
+        }
     }
 
-    /// Searches the next window below `end`. The result says at which offset the window begins.
-    async fn search_window(&mut self, mode: ScanMode, keys: &Keys, end: i64) -> Result<Matches, Refusal> {
+    async fn consult_index(&self, order: Order, keys: &Keys, offsets: Range<i64>) -> Result<Step, Refusal> {
+        let Some(index) = self.view.key_index().filter(|_| !keys.is_empty()) else {
+            return Ok(Step::Unindexed(offsets));
+        };
+
+        let reader = Arc::clone(&self.reader);
+        let last_stable = Offset(self.last_stable);
+        let query = Query { keys: Arc::clone(keys), offsets, order };
+        let step = self.context.readers.run(move || index.search(&reader, last_stable, &query)).await;
+        step.map_err(|error| Refusal::Internal { why: error.to_string() })
+    }
+
+    /// Searches some offsets below `end`. The result says at which offset they begin.
+    async fn search_below(&mut self, mode: ScanMode, keys: &Keys, end: i64) -> Result<Matches, Refusal> {
+        let order = if mode == ScanMode::Latest { Order::Latest } else { Order::Backward };
+        match self.consult_index(order, keys, self.log_start..end).await? {
+            Step::Searched { offsets, batches, read_bytes } => {
+                let matches =
+                    Matches::new(mode, keys, offsets.clone(), offsets.start, self.budget.response_bytes);
+                Ok(self.search(matches, as_read(batches, end, read_bytes)).await?.0)
+            }
+            Step::Unindexed(offsets) => self.search_window(mode, keys, offsets).await,
+        }
+    }
+
+    /// Scans the last window of some offsets.
+    async fn search_window(
+        &mut self,
+        mode: ScanMode,
+        keys: &Keys,
+        within: Range<i64>,
+    ) -> Result<Matches, Refusal> {
+        let end = within.end;
         'window: loop {
-            let offsets = self.candidates(end);
+            let floor = within.start.max(self.log_start);
+            let offsets = end.saturating_sub(self.window_offsets).max(floor).min(end)..end;
             let scanned_before = self.budget.scanned_bytes;
             let mut from = offsets.start;
-            let mut matches = Matches::new(mode, keys, offsets, self.log_start, self.budget.response_bytes);
+            let mut matches = Matches::new(mode, keys, offsets, floor, self.budget.response_bytes);
             while from < matches.offsets.end {
                 if self.budget.scanned_bytes - scanned_before > SCAN_WINDOW_BYTES_MAX {
                     // The window has grown across offsets without records, and now includes too many.
@@ -341,4 +385,9 @@ impl<'a> PartitionScan<'a> {
             }
         }
     }
+}
+
+/// What the index has found, as a read that has left out all other records.
+fn as_read(batches: Vec<Bytes>, next_offset: i64, read_bytes: usize) -> ReadBatches {
+    ReadBatches { batches, omitted_bytes: read_bytes, ..ReadBatches::empty(Offset(next_offset)) }
 }
