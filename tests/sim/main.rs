@@ -18,6 +18,7 @@ mod followers;
 mod frames;
 mod hosts;
 mod import;
+mod key_indexes;
 mod last_copies;
 mod losses;
 mod members;

@@ -12,6 +12,7 @@ use self::narrator::Narrator;
 use self::scenario::{Scenario, WorkloadKind};
 use crate::coverage::Counts;
 use crate::faults::Fault;
+use crate::key_indexes::KeyIndexes;
 use crate::trace::Digest;
 use crate::world::World;
 use crate::{compaction, import, queues, records, tiering, transactions};
@@ -40,6 +41,7 @@ pub(crate) struct Outcome {
 pub(crate) struct Runner<'a> {
     pub(crate) scenario: &'a Scenario,
     workload: Box<dyn Workload>,
+    key_indexes: Option<KeyIndexes>,
     narrator: Narrator,
 }
 
@@ -62,7 +64,7 @@ impl Runner<'_> {
             WorkloadKind::Tiering => Box::new(tiering::workload(world)),
             WorkloadKind::Import => Box::new(import::Importers::new(world)),
         };
-        Runner { scenario, workload, narrator: Narrator::default() }
+        Runner { scenario, workload, key_indexes: KeyIndexes::new(scenario), narrator: Narrator::default() }
     }
 
     pub(crate) fn world(&mut self) -> &mut World {
@@ -144,6 +146,9 @@ impl Runner<'_> {
         self.workload.step(at);
         self.world().check_replicas();
         self.workload.observe();
+        if let Some(key_indexes) = &mut self.key_indexes {
+            key_indexes.step(self.workload.cluster().world(), at);
+        }
         self.narrator.report(self.workload.cluster().world());
     }
 }
