@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use caudal_proto::batch::{self, Builder, Codec};
-use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::{PartitionError, Reason};
 
 use crate::config::{INFLATE_BYTES_MAX, PRODUCER_TOPICS_MAX, ProducerConfig};
@@ -418,7 +417,9 @@ impl Slot {
         match (record.partition, record.key) {
             (Some(partition), _) if self.topic.has(partition) => Ok(partition),
             (Some(partition), _) => Err(PushError::Refused(self.topic.unknown_partition(partition))),
-            (None, Some(key)) => Ok(by_key(key, count)),
+            (None, Some(key)) => {
+                Ok(self.topic.partitioner().map_err(PushError::Refused)?.partition(key, count))
+            }
             (None, None) => Ok(self.sticky.partition(count)),
         }
     }

@@ -196,6 +196,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::InvalidTimestamp
         | Reason::BatchInflatesTooLarge
         | Reason::KeyRequired
+        | Reason::MisplacedKey
         | Reason::SchemaViolation
         | Reason::InvalidTransactionalId
         | Reason::InvalidTransactionTimeout

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use caudal_proto::partitioner::Partitioner;
 use caudal_proto::v1 as wire;
 
 use crate::config::METADATA_AGE_MAX;
@@ -41,6 +42,10 @@ pub(crate) struct Topic {
     pub(crate) max_message_bytes: usize,
     /// Every record needs a key.
     pub(crate) compacted: bool,
+    /// The error is the name of one that this release does not know. Only writes by key fail then.
+    pub(crate) partitioner: Result<Partitioner, String>,
+    /// A record with a key must be in that key's partition.
+    pub(crate) has_key_index: bool,
     /// Ordered by number, beginning with 0.
     pub(crate) partitions: Vec<Partition>,
 }
@@ -77,6 +82,17 @@ impl Topic {
     /// The number of partitions.
     pub(crate) fn count(&self) -> i32 {
         i32::try_from(self.partitions.len()).unwrap_or(i32::MAX)
+    }
+
+    /// How it assigns keys to partitions.
+    pub(crate) fn partitioner(&self) -> Result<Partitioner, Error> {
+        self.partitioner.as_ref().copied().map_err(|name| {
+            let message = format!(
+                "topic {:?} has key.partitioner={name}, which this client does not support: upgrade the client",
+                self.name
+            );
+            Error::new(ErrorKind::Invalid, message).with("topic", &self.name)
+        })
     }
 
     /// A reference with the topic's id, so that nothing for this topic can reach another topic of the same name.
@@ -213,6 +229,11 @@ fn parse(name: &Arc<str>, topic: wire::TopicMetadata) -> Result<Topic, Error> {
         id: topic_wire::topic_id(&topic.topic_id)?,
         max_message_bytes: usize::try_from(topic.max_message_bytes).unwrap_or(usize::MAX),
         compacted: topic.compacted,
+        partitioner: match topic.partitioner.as_str() {
+            "" => Ok(Partitioner::Murmur2),
+            name => Partitioner::from_name(name).ok_or_else(|| name.to_owned()),
+        },
+        has_key_index: topic.has_key_index,
         partitions,
     })
 }

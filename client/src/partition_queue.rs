@@ -209,9 +209,9 @@ impl PartitionQueue {
     ) -> bool {
         let Some(at) = self.sent_at(number) else { return false };
         let verdict = retry::judge(&error);
-        // The topic was deleted, or has become compacted.
-        let topic_changed =
-            error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::KeyRequired);
+        // The topic was deleted, has become compacted, or assigns keys to other partitions.
+        let topic_changed = error.kind() == ErrorKind::NotFound
+            || matches!(error.reason(), Some(Reason::KeyRequired | Reason::MisplacedKey));
         // After a batch has failed, even if it was given up already, all later ones are refused as out of order. Such an error
         // does not tell the cause.
         let follows = verdict == Verdict::Sequence && (at > 0 || self.repair.is_some());

@@ -61,11 +61,6 @@ fn murmur2(bytes: &[u8]) -> i32 {
     (h ^ (h >> 15)) as i32
 }
 
-/// The partition of a key among `count` partitions.
-pub fn by_key(key: &[u8], count: i32) -> i32 {
-    (murmur2(key) & i32::MAX) % count.max(1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -85,13 +80,25 @@ mod tests {
         }
     }
 
+    /// The hashes are zlib's. librdkafka's `consistent` partitioner divides them as unsigned numbers.
+    #[test]
+    fn crc32_agrees_with_librdkafka() {
+        let hashes = [("123456789", 0xcbf4_3926_u32), ("foobar", 0x9ef6_1f95), ("abc", 0x3524_41c2), ("", 0)];
+        for (key, hash) in hashes {
+            for count in [1, 7, 12, 17] {
+                let partition = Partitioner::Crc32.partition(key.as_bytes(), count);
+                assert_eq!(i64::from(partition), i64::from(hash) % i64::from(count), "{key}");
+            }
+        }
+    }
+
     #[test]
     fn a_key_stays_and_every_partition_is_used() {
         let mut used = [false; 12];
         for n in 0..500 {
             let key = format!("N{n}");
-            let partition = by_key(key.as_bytes(), 12);
-            assert_eq!(partition, by_key(key.as_bytes(), 12));
+            let partition = Partitioner::Murmur2.partition(key.as_bytes(), 12);
+            assert_eq!(partition, Partitioner::Murmur2.partition(key.as_bytes(), 12));
             used[usize::try_from(partition).unwrap()] = true;
         }
         assert_eq!(used, [true; 12]);

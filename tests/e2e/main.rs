@@ -31,6 +31,7 @@ mod identity;
 mod import;
 mod journal;
 mod kafka;
+mod key_placement;
 mod keys;
 mod kinesis;
 mod migrate;

@@ -12,6 +12,8 @@ pub use group::GroupRefusal;
 pub use registry::RegistryRefusal;
 pub use transaction::TransactionRefusal;
 
+use caudal_proto::partitioner::Partitioner;
+
 use crate::ids::{NodeId, Offset};
 use crate::limits::PRODUCERS_PER_PARTITION_MAX;
 use crate::violation::Violation;
@@ -207,6 +209,13 @@ pub enum Refusal {
     /// `further` has the indexes of later records without a key; it may be incomplete.
     #[error("topic {topic} is compacted, so every record needs a key; record {record} of the batch has none")]
     KeyRequired { topic: String, record: u32, further: Vec<u32> },
+    /// `partitioner` is the topic's.
+    #[error(
+        "record {record} of the batch was sent to partition {partition} of topic {topic}, which has a key index, but its \
+         key belongs in partition {key_partition}: {}",
+        placement_advice(*partitioner)
+    )]
+    MisplacedKey { topic: String, record: u32, partition: i32, key_partition: i32, partitioner: Partitioner },
     /// `further` has later invalid records; it may be incomplete.
     #[error("topic {topic} stored nothing of the batch, because record {} has an {first}", .first.record)]
     SchemaViolation { topic: String, first: Box<Violation>, further: Vec<Violation> },
@@ -475,6 +484,20 @@ pub enum Refusal {
         /// What failed.
         why: String,
     },
+}
+
+/// How to make a producer agree with a topic that has this partitioner.
+pub fn placement_advice(partitioner: Partitioner) -> &'static str {
+    match partitioner {
+        Partitioner::Murmur2 => {
+            "do not choose a partition in the producer, and set partitioner=murmur2_random in clients based on \
+             librdkafka; if all producers use librdkafka's default, set key.partitioner=crc32 on the topic instead"
+        }
+        Partitioner::Crc32 => {
+            "do not choose a partition in the producer, and use CRC-32, which is partitioner=consistent_random in \
+             librdkafka; if all producers use Java's default, set key.partitioner=murmur2 on the topic instead"
+        }
+    }
 }
 
 /// Which offsets a partition has.

@@ -13,6 +13,7 @@ use caudal_broker_state::{
 };
 use caudal_proto::batch::Header;
 use caudal_proto::name::GroupName;
+use caudal_proto::partitioner::Partitioner;
 use caudal_proto::peer;
 
 use super::reply::{Published, Reply};
@@ -56,6 +57,8 @@ pub struct Batch {
     pub transaction: Option<BatchTransaction>,
     /// Why it must not be appended. It is still acknowledged if it repeats a batch that is in the log.
     pub rejection: Option<Box<Refusal>>,
+    /// The partitioner by which all its keys were found to belong in its partition. A topic with a key index requires its own.
+    pub placed_by: Option<Partitioner>,
 }
 
 /// The transaction that a batch belongs to.
@@ -70,7 +73,14 @@ pub struct BatchTransaction {
 impl Batch {
     /// A batch whose producer, if the partition does not know it, must begin with sequence 0.
     pub fn new(header: Header, bytes: Bytes) -> Batch {
-        Batch { header, bytes, first_sequence: FirstSequence::Zero, transaction: None, rejection: None }
+        Batch {
+            header,
+            bytes,
+            first_sequence: FirstSequence::Zero,
+            transaction: None,
+            rejection: None,
+            placed_by: None,
+        }
     }
 }
 

@@ -18,5 +18,8 @@ pub(crate) const DEFAULT_REPLICAS_LEVEL: u32 = 5;
 /// The level from which a recovery can give up damaged entries, because the other brokers then keep their logs for it.
 pub(crate) const LENDERS_LEVEL: u32 = 5;
 
+/// The level from which a topic can have the settings `key.index` and `key.partitioner`.
+pub(crate) const KEY_SETTINGS_LEVEL: u32 = 5;
+
 #[cfg(test)]
 pub(super) mod fields;

@@ -85,6 +85,7 @@ pub use request::{
     TopicAlteration,
 };
 pub use topic::{PartitionPlacement, Topic};
+pub use topic_config::key_index::{is_key_setting, key_setting_needs_upgrade};
 pub use topic_config::validation::{SCHEMA_SUBJECT, SubjectStrategy, Validation, ValidationLevel};
 pub use topic_config::{
     Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, Tiering,

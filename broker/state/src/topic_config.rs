@@ -196,6 +196,7 @@ pub fn resolve(set: &BTreeMap<String, String>, defaults: &TopicDefaults) -> Resu
         }
     }
     tiering::exempt_compacted(&mut values);
+    key_index::adjust_defaults(&mut values);
     if TopicConfig::from_values(&values)?.durability == Durability::Memory {
         // It is not the built-in value, which memory topics of the first release keep.
         let paced = ConfigValue { value: keys::PACED.to_owned(), source: ConfigSource::Default };
@@ -219,6 +220,7 @@ impl TopicConfig {
         let retention = values.get("retention.ms");
         config.has_built_in_retention = retention.is_none_or(|it| it.source == ConfigSource::Default);
         tiering::check(&config)?;
+        key_index::check(&config)?;
         let CompactionConfig { min_lag_ms, max_lag_ms, .. } = config.compaction;
         if config.compacts && min_lag_ms > max_lag_ms {
             let why = format!("it must not exceed max.compaction.lag.ms={max_lag_ms}");

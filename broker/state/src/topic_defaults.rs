@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::refusal::Refusal;
 
+use super::topic_config::key_index;
 use super::topic_config::validation::Validation;
 use super::topic_config::{
     ConfigSource, ConfigValue, Effect, MEMORY_SYNC, TopicConfig, Values, check_later, key,
@@ -26,6 +27,10 @@ impl TopicDefaults {
             // It would also apply to dead letter topics and to the broker's own.
             if Validation::is_enabled_by(name, &value) {
                 let why = "turn on schema validation for each topic, not as a default".to_owned();
+                return Err(Refusal::InvalidConfigValue { key: name.clone(), value, why });
+            }
+            if name == key_index::INDEX.name && value == "true" {
+                let why = "turn on the key index for each topic, not as a default".to_owned();
                 return Err(Refusal::InvalidConfigValue { key: name.clone(), value, why });
             }
             // New memory topics do not get the built-in `memory.sync` unless it is asked for.

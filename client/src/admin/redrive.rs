@@ -6,6 +6,7 @@ mod discard;
 
 use std::collections::BTreeMap;
 
+use caudal_proto::queue::redriven_topic;
 use caudal_proto::redrive::{self, Letters, PROGRESS_ANNOTATION, Plan};
 
 use self::calls::Calls;
@@ -128,18 +129,27 @@ impl Admin {
         };
         let metadata = topic_metadata(self.client(), topic).await?;
         let letters = self.select_letters(topic, metadata.count(), letters).await?;
-        let mut sources = BTreeMap::new();
+        let mut sources = Vec::new();
         let mut topics = BTreeMap::from([(topic.to_owned(), self.export_from(topic, metadata.id))]);
         for source in queue.topics.iter().filter(|source| !source.deleted) {
-            sources.insert(source.topic.clone(), self.partitions(&source.topic).await?.len());
+            sources.push(topic_metadata(self.client(), &source.topic).await?);
             topics.insert(source.topic.clone(), self.export_from(&source.topic, source.topic_id));
         }
+
+        // The topic for redrives may exist before the queue reads it. If it cannot be used, the first write says why.
+        let redriven = topic_metadata(self.client(), &redriven_topic(name)).await.ok();
+        let mut indexed = BTreeMap::new();
+        for topic in sources.iter().chain(&redriven).filter(|topic| topic.has_key_index) {
+            indexed.insert(topic.name.to_string(), (topic.partitioner()?, topic.count()));
+        }
+
         let plan = Plan {
             queue: name.to_owned(),
             dead_letter_topic: topic.to_owned(),
             topic_id: metadata.id.to_string(),
             annotation: queue.annotations.get(PROGRESS_ANNOTATION).cloned().unwrap_or_default(),
-            sources,
+            sources: sources.iter().map(|topic| (topic.name.to_string(), topic.partitions.len())).collect(),
+            indexed,
             // Without TLS, every client may write to every topic.
             must_verify: self.client().security().is_some(),
             with_unverified,

@@ -14,6 +14,8 @@ fn topic(partitions: i32, max_message_bytes: usize) -> Arc<Topic> {
         id: uuid::Uuid::nil(),
         max_message_bytes,
         compacted: false,
+        partitioner: Ok(Default::default()),
+        has_key_index: false,
         partitions: (0..partitions).map(partition).collect(),
     })
 }

@@ -23,6 +23,7 @@ fn response(id: u8, leaders: &[(Option<i32>, i32)]) -> wire::GetMetadataResponse
             max_message_bytes: 1000,
             compacted: false,
             partitioner: String::new(),
+            has_key_index: false,
             error: None,
         }],
         ..Default::default()
@@ -102,4 +103,20 @@ fn answers_that_break_the_contract_are_refused() {
         let answer = metadata.update(now, response).pop().unwrap().1;
         assert_eq!(answer.unwrap_err().kind(), ErrorKind::Internal);
     }
+}
+
+#[test]
+fn an_unknown_partitioner_fails_only_where_it_is_needed() {
+    let partitioner_of = |name: &str| {
+        let topic = wire::TopicMetadata {
+            topic_id: vec![1; 16].into(),
+            partitions: vec![wire::PartitionMetadata::default()],
+            partitioner: name.to_owned(),
+            ..Default::default()
+        };
+        parse(&"t".into(), topic).unwrap().partitioner()
+    };
+    assert_eq!(partitioner_of("").unwrap(), Partitioner::Murmur2);
+    assert_eq!(partitioner_of("crc32").unwrap(), Partitioner::Crc32);
+    assert!(partitioner_of("fnv1a").unwrap_err().to_string().contains("key.partitioner=fnv1a"));
 }

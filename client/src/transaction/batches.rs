@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::methods;
-use caudal_proto::partitioner;
 use caudal_proto::v1::{self as wire, Reason};
 use tokio::task::JoinSet;
 
@@ -105,7 +104,7 @@ impl Batches {
         let partition = match (record.partition, record.key) {
             (Some(partition), _) if !topic.has(partition) => return Err(topic.unknown_partition(partition)),
             (Some(partition), _) => partition,
-            (None, Some(key)) => partitioner::by_key(key, topic.count()),
+            (None, Some(key)) => topic.partitioner()?.partition(key, topic.count()),
             (None, None) => Sticky::new(topic.count(), self.random).partition(topic.count()),
         };
         if self.bytes >= TRANSACTION_BUFFER_BYTES || self.open.len() >= TRANSACTION_BATCHES_MAX {

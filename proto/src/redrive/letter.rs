@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{DIGEST_HEADER, QUEUE_HEADER, SOURCE_HEADER, digest};
+use super::{DIGEST_HEADER, Plan, QUEUE_HEADER, SOURCE_HEADER, digest};
 use crate::batch::Record;
 use crate::queue::redriven_topic;
 use crate::timer::due_topic;
@@ -46,17 +46,22 @@ impl Retry {
     /// `None` if the name of a header is not UTF-8.
     pub(super) fn of(
         letter: &Record,
-        queue: &str,
+        plan: &Plan,
         source: (&str, i32),
         is_read: bool,
         now_ms: i64,
     ) -> Option<Retry> {
+        let queue = plan.queue.as_str();
         let redriven = redriven_topic(queue);
         let is_own = is_read
             && [&redriven, &delay::waiting_topic(queue), &due_topic(queue)]
                 .iter()
                 .any(|own| *own == source.0);
         let (topic, partition) = if is_own { (source.0.to_owned(), source.1) } else { (redriven, 0) };
+        let partition = match (plan.indexed.get(&topic), &letter.key) {
+            (Some((partitioner, count)), Some(key)) => partitioner.partition(key, *count),
+            _ => partition,
+        };
 
         let mut headers = Vec::new();
         for (name, value) in &letter.headers {

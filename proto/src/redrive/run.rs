@@ -13,6 +13,7 @@ use super::limits::{RETRIED_MAX, STEP_BYTES, STEP_LETTERS_MAX};
 use super::originals::{Origin, Originals};
 use super::{Cluster, Problem, Progress, Retry, is_letter_of, letter_header};
 use crate::batch::{self, INFLATE_BYTES_MAX, Record};
+use crate::partitioner::Partitioner;
 
 /// The queue whose dead letters are redriven, and how.
 #[derive(Debug, Clone, Default)]
@@ -27,6 +28,8 @@ pub struct Plan {
     pub annotation: String,
     /// The queue's topics and their partition counts.
     pub sources: BTreeMap<String, usize>,
+    /// The partitioner and partition count of each topic with a key index, among the queue's topics and its topic for redrives.
+    pub indexed: BTreeMap<String, (Partitioner, i32)>,
     /// Compares each letter with its original. That is pointless if every client may write to every topic.
     pub must_verify: bool,
     /// Also produces the letters that fail this comparison.
@@ -296,7 +299,7 @@ impl<C: Cluster> Run<'_, C> {
         let Some((topic, number)) = source_of(letter) else { return Ok(Verdict::Invalid) };
         let is_read = self.plan.sources.get(&topic).is_some_and(|count| (number as usize) < *count);
         let now_ms = self.cluster.now_ms();
-        let Some(retry) = Retry::of(letter, &self.plan.queue, (&topic, number), is_read, now_ms) else {
+        let Some(retry) = Retry::of(letter, &self.plan, (&topic, number), is_read, now_ms) else {
             return Ok(Verdict::Invalid);
         };
         if is_read && !self.plan.must_verify {

@@ -7,9 +7,11 @@ use caudal_tests::kafka::LISTEN;
 use caudal_tests::kafka::admin::{TOPIC, alter_some, configs, value};
 use caudal_tests::kafka::client::Client;
 
-const OWN: [(&str, &str); 4] = [
+const OWN: [(&str, &str); 6] = [
     ("durability", "memory"),
     ("memory.sync", "immediate"),
+    ("key.index", "true"),
+    ("key.partitioner", "crc32"),
     ("schema.validation.value", "id"),
     ("confluent.key.schema.validation", "true"),
 ];

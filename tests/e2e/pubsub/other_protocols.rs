@@ -1,7 +1,7 @@
 //! Pub/Sub, Kafka and gRPC clients share the same records.
 
 use caudal_proto::batch::{Builder, Codec, records};
-use caudal_proto::partitioner::by_key;
+use caudal_proto::partitioner::Partitioner;
 
 use super::*;
 
@@ -39,8 +39,10 @@ async fn a_request_is_split_to_fit_an_existing_topic_in_the_order_of_each_key() 
     let messages: Vec<_> = (0..60).map(|n| keyed(&format!("key{}", n % 7), &format!("{n:500}"))).collect();
     let ids = client.publish(messages.clone()).await.unwrap();
     for partition in 0..3 {
-        let sent =
-            ids.iter().zip(&messages).filter(|(_, it)| by_key(it.ordering_key.as_bytes(), 3) == partition);
+        let sent = ids
+            .iter()
+            .zip(&messages)
+            .filter(|(_, it)| Partitioner::Murmur2.partition(it.ordering_key.as_bytes(), 3) == partition);
         let offset = |id: &str| id.parse::<i64>().unwrap() - i64::from(partition) * 10_i64.pow(14) - 1;
         let sent: Vec<_> =
             sent.map(|(id, it)| (offset(id), String::from_utf8(it.data.clone()).unwrap())).collect();

@@ -432,7 +432,7 @@ async fn a_record_keeps_its_partition_if_the_target_has_as_many_and_otherwise_go
             .await;
         timer.rests_with(0).await;
         for key in &keys {
-            let by_key = caudal_proto::partitioner::by_key(key.as_bytes(), 3);
+            let by_key = caudal_proto::partitioner::Partitioner::Murmur2.partition(key.as_bytes(), 3);
             expected[if topic == "later" { 0 } else { by_key as usize }] += 1;
         }
         for (partition, count) in (0..).zip(expected) {

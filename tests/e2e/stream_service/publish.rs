@@ -1,6 +1,6 @@
 //! `Publish`: where records go, and that a rejected request writes nothing.
 
-use caudal_proto::partitioner::by_key;
+use caudal_proto::partitioner::Partitioner;
 use caudal_tests::api::named;
 use caudal_tests::validation::require_json;
 
@@ -23,7 +23,7 @@ async fn records_go_to_the_partitions_of_their_keys_and_arrive_as_they_were() {
     let positions = client.publish(TOPIC, records.clone()).await.unwrap();
     let mut ends = [0; 3];
     for (record, position) in records.iter().zip(&positions) {
-        let partition = by_key(record.key.as_ref().unwrap(), 3);
+        let partition = Partitioner::Murmur2.partition(record.key.as_ref().unwrap(), 3);
         assert_eq!(*position, (partition, ends[partition as usize]));
         ends[partition as usize] += 1;
     }

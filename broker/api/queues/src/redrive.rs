@@ -12,6 +12,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_state::Topic;
 use caudal_proto::batch::{self, Header};
+use caudal_proto::queue::redriven_topic;
 use caudal_proto::redrive::{
     self, Cluster, Counts, Fetched, Letters, PROGRESS_ANNOTATION, Plan, Problem, Progress, Retry,
 };
@@ -130,6 +131,7 @@ impl QueueContext {
             topic_id: progress_id(&request.topic_id),
             annotation: annotation(&queue),
             sources: BTreeMap::new(),
+            indexed: BTreeMap::new(),
             must_verify: self.api.has_tls(),
             with_unverified: request.with_unverified,
             validate_only: request.validate_only,
@@ -142,6 +144,13 @@ impl QueueContext {
             plan.sources.insert(source.name.to_string(), source.partitions.len());
             topics.insert(source.name.to_string(), source);
         }
+
+        // The topic for redrives may exist before the queue reads it.
+        let redriven = self.api.views().topic_by_name(&redriven_topic(&queue.name));
+        for topic in topics.values().chain(&redriven).filter(|topic| topic.config.has_key_index) {
+            plan.indexed.insert(topic.name.to_string(), (topic.config.partitioner, topic.partition_count()));
+        }
+
         let deadline_ms = self.now().mono_ms + request.time_limit_ms;
         let calls = Calls { context: self.clone(), queue: queue.name, topics, deadline_ms };
         match request.discards {

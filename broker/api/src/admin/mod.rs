@@ -2,6 +2,7 @@
 //!
 //! This module is above those whose subjects it changes, because a topic's settings are checked against schemas and queues.
 
+mod key_sample;
 mod keys;
 mod leaders;
 mod rules;

@@ -1,16 +1,17 @@
 //! Creates, deletes and changes topics. The leader of the control partition decides, whichever broker gets the request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
     ConfigChange, ConfigSource, ConfigValue, CreatedTopic, DeletedTopic, NewPartitions, NewTopic, Reply,
-    Request as ControlRequest, TopicAlteration, TopicValues, resolve_topic_values,
+    Request as ControlRequest, TopicAlteration, TopicValues, is_key_setting, key_setting_needs_upgrade,
+    resolve_topic_values,
 };
 use caudal_proto::{methods, v1};
 
-use super::leaders;
+use super::{key_sample, leaders};
 use crate::cluster::control;
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
@@ -45,7 +46,11 @@ impl RequestContext {
             let mut call = methods::CREATE_TOPICS.call(request.clone());
             call.is_repeatable |= request.if_not_exists;
             if let Some(response) = self.forward_call(PartitionId::CONTROL, call).await? {
-                return decode(response);
+                let mut response: v1::CreateTopicsResponse = decode(response)?;
+                for (result, topic) in response.results.iter_mut().zip(&request.topics) {
+                    explain_old_controller(&mut result.error, &topic.configs);
+                }
+                return Ok(response);
             }
             let topics = request.topics.into_iter().map(|topic| NewTopic {
                 id: TopicId(uuid::Uuid::new_v4()),
@@ -131,9 +136,12 @@ impl RequestContext {
     ) -> Boxed<'_, Result<v1::AlterTopicsResponse, Failed>> {
         Box::pin(async move {
             check_topics(request.topics.len())?;
-            if let Some(response) =
+            if let Some(mut response) =
                 self.forward(PartitionId::CONTROL, methods::ALTER_TOPICS, &request).await?
             {
+                for (result, topic) in response.results.iter_mut().zip(&request.topics) {
+                    explain_old_controller(&mut result.error, &topic.set);
+                }
                 return Ok(response);
             }
             let topics = request.topics.into_iter().map(|topic| TopicAlteration {
@@ -198,6 +206,15 @@ impl RequestContext {
     }
 }
 
+/// A controller of an earlier release reports the settings of the key index as unknown, which hides what to do.
+fn explain_old_controller(error: &mut Option<v1::PartitionError>, set: &HashMap<String, String>) {
+    let unknown = error.as_ref().filter(|error| error.reason() == v1::Reason::UnknownConfig);
+    let setting = unknown.and_then(|error| set.get_key_value(error.metadata.get("key")?));
+    if let Some((name, value)) = setting.filter(|(name, _)| is_key_setting(name)) {
+        *error = Some(partition_error(&key_setting_needs_upgrade(name, value)));
+    }
+}
+
 /// The result of each topic of a request, by name, in order.
 type Results<R> = Vec<(String, Result<R, Refusal>)>;
 
@@ -237,9 +254,16 @@ async fn decide_each<T, R>(
     request: impl FnOnce(Vec<T>) -> ControlRequest,
     results: fn(Reply) -> Option<Results<R>>,
 ) -> Result<Results<R>, Refusal> {
-    let changes =
+    let changes: Vec<TopicChange> =
         topics.iter().filter_map(|topic| topic_change(context, name(topic), settings(topic)?)).collect();
-    let conflicts = context.areas.extension.installed_queues().topic_conflicts(context, changes).await;
+    let mut conflicts = BTreeMap::new();
+    for change in &changes {
+        conflicts.extend(
+            key_sample::conflict(context, change).await.map(|refusal| (change.name.clone(), refusal)),
+        );
+    }
+    conflicts.extend(context.areas.extension.installed_queues().topic_conflicts(context, changes).await);
+
     let mut checks = Vec::with_capacity(topics.len());
     topics.retain(|topic| {
         let check = context

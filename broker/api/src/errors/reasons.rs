@@ -64,6 +64,7 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::Batch(error) => (of_batch(error), Wrong),
         Refusal::InvalidTimestamp { .. } => (Reason::InvalidTimestamp, Wrong),
         Refusal::KeyRequired { .. } => (Reason::KeyRequired, Wrong),
+        Refusal::MisplacedKey { .. } => (Reason::MisplacedKey, Wrong),
         Refusal::SchemaViolation { .. } => (Reason::SchemaViolation, Wrong),
         Refusal::ValidationUnavailable { .. } => (Reason::LeaderNotReady, Again),
         Refusal::DeleteNotInPolicy { .. } => (Reason::DeleteNotInPolicy, Wrong),
@@ -233,6 +234,12 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::KeyRequired { topic, record, .. } => {
             values([("topic", topic as &dyn ToString), ("record", record)])
         }
+        Refusal::MisplacedKey { topic, record, partition, key_partition, .. } => values([
+            ("topic", topic as &dyn ToString),
+            ("record", record),
+            ("partition", partition),
+            ("key_partition", key_partition),
+        ]),
         Refusal::ScanLimit { topic, limit, .. } => values([("topic", topic), ("limit", limit)]),
         Refusal::DeleteNotInPolicy { topic }
         | Refusal::UnknownKey { topic, .. }

@@ -1,18 +1,17 @@
 //! Checks batches that clients send, as far as that needs no partition's state.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Batch, BatchTransaction, Now};
 use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::{Quota, TopicConfig};
-use caudal_proto::batch::{self, Codec, Header, Unpacked};
+use caudal_proto::batch::{self, Codec, Header};
 
 use caudal_broker_base::rights::Operation;
 
 use super::append::Transaction;
 use super::corrections::Corrections;
+use super::key_rules::KeyRules;
 use crate::shards::Admitted;
 use crate::{RequestContext, limits};
 
@@ -20,7 +19,7 @@ use crate::{RequestContext, limits};
 /// largest timestamp that is too small is an error.
 ///
 /// # Errors
-/// A missing right, what `check_form` and `inflate_and_check` refuse, and a batch that readers could not inflate.
+/// A missing right, what `check_form`, [`KeyRules`] and `inflate_and_check` refuse, and a batch that readers could not inflate.
 pub(crate) async fn admitted(
     context: &RequestContext,
     view: &PartitionView,
@@ -60,53 +59,55 @@ async fn checked(
     };
     if config.validation.is_enabled() {
         match Box::pin(context.validate_batch(view.id.topic, &batch.bytes)).await {
-            // Only the partition knows whether this repeats a batch that was valid when it was stored.
-            Err(rejection @ (Refusal::SchemaViolation { .. } | Refusal::InvalidArgument { .. }))
-                if batch.header.has_producer() =>
-            {
-                return Ok(Admitted {
-                    batch: Batch { rejection: Some(Box::new(rejection)), ..batch },
-                    allowed,
-                });
+            Err(rejection @ (Refusal::SchemaViolation { .. } | Refusal::InvalidArgument { .. })) => {
+                return Ok(Admitted { batch: unless_repeated(batch, rejection)?, allowed });
             }
             validated => validated?,
         }
     }
-    let is_plain = batch.header.codec() == Ok(Codec::None);
-    if config.compacts && is_plain {
-        check_keys(&view.topic, &batch.bytes)?;
-    }
-    if !must_inflate(&config, &batch.header) {
+
+    let rules = KeyRules::of(context, view, &config);
+    let placed_by = rules.as_ref().and_then(KeyRules::partitioner);
+    let rules = rules.filter(KeyRules::can_reject);
+    let hides_keys = rules.is_some() && batch.header.codec() != Ok(Codec::None);
+    let checked = if hides_keys || must_inflate(&config, &batch.header) {
+        let work = move || {
+            let batch = check_keys(rules.as_ref(), batch)?;
+            if batch.rejection.is_some() { Ok(batch) } else { inflate_and_check(batch, &config, now) }
+        };
+        // Boxed, like every rare step here: each batch pays for the size of this future.
+        let inflated = Box::pin(context.inflating.run(context.caller.address, work)).await?;
+        inflated.and_then(|batch| fits(view, batch.bytes.len()).map(|()| batch))
+    } else {
         context.inflating.check(context.caller.address, &batch.bytes).await?;
-        return Ok(Admitted { batch, allowed });
-    }
-    let topic = Arc::clone(&view.topic);
-    let work = move || {
-        if config.compacts && !is_plain {
-            check_keys(&topic, &batch.bytes)?;
-        }
-        inflate_and_check(batch, &config, now)
+        check_keys(rules.as_ref(), batch)
     };
-    // Boxed, like every rare step here: each batch pays for the size of this future.
-    let batch = Box::pin(context.inflating.run(context.caller.address, work)).await??;
-    fits(view, batch.bytes.len())?;
-    Ok(Admitted { batch, allowed })
+
+    let rejection = checked.as_ref().map_or_else(Some, |batch| batch.rejection.as_deref());
+    if let Some(rejection @ Refusal::MisplacedKey { .. }) = rejection {
+        context.log_misplaced_key(view.id.topic, rejection);
+    }
+    Ok(Admitted { batch: Batch { placed_by, ..checked? }, allowed })
 }
 
-/// Whether the batch must be inflated: the topic checks each record's key or timestamp, or wants another codec.
+/// Rejects a batch, or leaves that to its partition, which alone knows whether it repeats one that was valid when it was stored.
+fn unless_repeated(batch: Batch, rejection: Refusal) -> Result<Batch, Refusal> {
+    if !batch.header.has_producer() {
+        return Err(rejection);
+    }
+    Ok(Batch { rejection: Some(Box::new(rejection)), ..batch })
+}
+
+fn check_keys(rules: Option<&KeyRules>, batch: Batch) -> Result<Batch, Refusal> {
+    match rules.map_or(Ok(()), |rules| rules.check(&batch.bytes)) {
+        Err(rejection @ Refusal::MisplacedKey { .. }) => unless_repeated(batch, rejection),
+        checked => checked.map(|()| batch),
+    }
+}
+
+/// Whether the batch must be inflated: the topic checks each record's timestamp, or wants another codec.
 fn must_inflate(config: &TopicConfig, header: &Header) -> bool {
-    let hides_keys = config.compacts && header.codec() != Ok(Codec::None);
-    hides_keys || limits_age(config) || config.compression.is_some_and(|codec| header.codec() != Ok(codec))
-}
-
-/// Checks that every record of a batch for a compacted topic has a key.
-fn check_keys(topic: &str, batch: &Bytes) -> Result<(), Refusal> {
-    let records = Unpacked::new(batch, limits::INFLATE_BYTES_MAX)?;
-    let mut keyless =
-        (0..).zip(records.keys()).filter(|(_, record)| record.key.is_none()).map(|(index, _)| index);
-    let Some(record) = keyless.next() else { return Ok(()) };
-    let further = keyless.take(batch.len() / limits::BATCH_BYTES_PER_RECORD_ERROR).collect();
-    Err(Refusal::KeyRequired { topic: topic.to_owned(), record, further })
+    limits_age(config) || config.compression.is_some_and(|codec| header.codec() != Ok(codec))
 }
 
 fn limits_age(config: &TopicConfig) -> bool {
@@ -168,6 +169,7 @@ fn check_header(view: &PartitionView, header: Header, bytes: Bytes, now: Now) ->
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
 
     use caudal_broker_base::ids::{PartitionId, ShardId, TopicId};
     use caudal_proto::batch::Builder;

@@ -14,6 +14,7 @@ pub(crate) mod fetch;
 mod followers;
 mod growth;
 mod import;
+mod key_rules;
 pub(crate) mod list_offsets;
 mod partition;
 pub(crate) mod plain;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::refusal::Refusal;
 use parking_lot::Mutex;
 
 use crate::RequestContext;
@@ -16,6 +17,7 @@ enum Kind {
     Write(Option<TopicId>, u16),
     /// The key of a Kafka request.
     OldRequest(i16),
+    MisplacedKey(TopicId),
 }
 
 /// Limits the log to one message for each kind of rejection in [`REJECTION_LOG_MS`].
@@ -53,6 +55,14 @@ impl RequestContext {
     /// `None` if an outdated version of this Kafka request was logged recently. Otherwise the number of omitted warnings.
     pub fn admit_old_request_warning(&self, api_key: i16) -> Option<u64> {
         self.areas.records.rejections.admit(Kind::OldRequest(api_key), self.clock.now().mono_ms)
+    }
+
+    /// librdkafka, whose default partitioner is the usual cause, does not show the message to its user.
+    pub(super) fn log_misplaced_key(&self, topic: TopicId, rejection: &Refusal) {
+        let now_ms = self.clock.now().mono_ms;
+        if let Some(omitted) = self.areas.records.rejections.admit(Kind::MisplacedKey(topic), now_ms) {
+            tracing::warn!(address = %self.caller.address, omitted, "rejected a batch: {rejection}");
+        }
     }
 
     /// Logs that an HTTP request to write a topic has failed with `status`. The client need not have logged in.

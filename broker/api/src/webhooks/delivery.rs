@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_runtime::net::tls::Mode;
-use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::PartitionError;
 use tonic::codegen::http::HeaderMap;
 
@@ -214,7 +213,7 @@ impl SignedDelivery {
         headers.extend(event.details.iter().map(|(name, value)| (name.as_str(), Some(value.as_bytes()))));
 
         // With the id as the key, a queue that is ordered by key never runs two deliveries of one event at the same time.
-        let partition = by_key(id.as_bytes(), topic.partition_count());
+        let partition = topic.config.partitioner.partition(id.as_bytes(), topic.partition_count());
         let mut batches = SplitWrite::new(&topic, context.clock.now().wall_ms);
         batches
             .push(partition, 0, Some(id.as_bytes()), &body, headers.iter().copied())

@@ -11,7 +11,6 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{RETRY_AFTER_MS, Refusal, invalid, partition_error};
 use caudal_broker_api::relay::{NewRecord, SplitWrite, Written, any_partition};
 use caudal_broker_api::topics::Topic;
-use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::{PartitionError, Reason};
 use tokio::time::sleep;
 use tonic::Status;
@@ -88,7 +87,8 @@ async fn build<'a, R: Records>(
         step_bytes += HTTP_RECORD_BYTES + length(record.key) + length(record.value);
         step_bytes += record.headers.clone().map(|(name, value)| name.len() + length(value)).sum::<usize>();
 
-        let partition = chosen.or_else(|| record.key.map(|key| by_key(key, partitions))).unwrap_or(unkeyed);
+        let by_key = || record.key.map(|key| topic.config.partitioner.partition(key, partitions));
+        let partition = chosen.or_else(by_key).unwrap_or(unkeyed);
         batches.push_record(partition, position, record).map_err(|why| invalid_record(position, why))?;
     }
     Ok(batches)

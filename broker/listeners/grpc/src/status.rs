@@ -25,6 +25,7 @@ fn code(reason: Reason) -> Code {
         | Reason::UnsupportedCodec
         | Reason::InvalidRecordCount
         | Reason::KeyRequired
+        | Reason::MisplacedKey
         | Reason::SchemaViolation
         | Reason::BatchInflatesTooLarge
         | Reason::InvalidTimestamp

@@ -56,6 +56,13 @@ fn samples() -> Vec<Refusal> {
         Refusal::ScanLimit { topic: "t".into(), limit: "10 s".into(), advice: "compact the topic" },
         Refusal::UnknownKey { topic: "t".into(), key: "k".into() },
         Refusal::KeyRequired { topic: "t".into(), record: 0, further: Vec::new() },
+        Refusal::MisplacedKey {
+            topic: "t".into(),
+            record: 0,
+            partition: 0,
+            key_partition: 1,
+            partitioner: Default::default(),
+        },
         Refusal::SchemaViolation {
             topic: "t".into(),
             first: Box::new(Violation { record: 0, part: "key", field: "f".into(), problem: "p".into() }),

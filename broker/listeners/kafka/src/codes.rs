@@ -21,7 +21,7 @@ pub(super) fn of_data(reason: Reason) -> ErrorCode {
         Reason::CorruptBatch | Reason::DataDamaged => ErrorCode::CORRUPT_MESSAGE,
         Reason::UnsupportedBatchFormat => ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
         Reason::UnsupportedCodec => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-        Reason::InvalidRecordCount | Reason::KeyRequired | Reason::SchemaViolation => {
+        Reason::InvalidRecordCount | Reason::KeyRequired | Reason::MisplacedKey | Reason::SchemaViolation => {
             ErrorCode::INVALID_RECORD
         }
         Reason::DeleteNotInPolicy | Reason::ImportMode | Reason::NotImporting | Reason::OffsetCommitted => {

@@ -109,6 +109,12 @@ pub(crate) async fn update_shard_count(call: Call) -> Result<Reply> {
     if target < current {
         return Err(field.invalid(&format!("is below the {current} open shards of stream {name}: reducing the number of shards is not supported")));
     }
+    // The controller's rejection would be reported as an exceeded limit, which clients retry.
+    if target > current && topic.config.has_key_index {
+        return Err(Kind::InvalidArgument.error(format!(
+            "stream {name} has a key index, and added shards would move its keys: set key.index=false first"
+        )));
+    }
     if target > current {
         let request = v1::AddPartitionsRequest {
             name: name.to_owned(),

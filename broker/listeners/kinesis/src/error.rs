@@ -141,6 +141,7 @@ impl From<PartitionError> for Error {
             | Reason::InvalidReplicas
             | Reason::InvalidConfigValue
             | Reason::KeyRequired
+            | Reason::MisplacedKey
             | Reason::SchemaViolation
             | Reason::MessageTooLarge
             | Reason::OffsetOutOfRange => Kind::InvalidArgument,

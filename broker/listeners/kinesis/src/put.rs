@@ -73,6 +73,14 @@ fn write_receipt(out: &mut Writer, Receipt { shard, numbering, offset }: Receipt
 /// Nothing is written unless all entries are well formed.
 async fn put(call: Call, decode: fn(&Document) -> Result<Entries>) -> Result<Vec<Outcome>> {
     let stream = call.streams.open(call.topic().await?.id).await?;
+    if stream.topic.config.has_key_index {
+        return Err(Kind::InvalidArgument.error(format!(
+            "stream {} has key.index=true, so it cannot be written through Kinesis, which assigns keys to shards by MD5: \
+             write with a Kafka client, the SDK or HTTP, or set key.index=false",
+            stream.topic.name
+        )));
+    }
+
     let Call { streams, request, .. } = call;
     let (is_large, decode) = (request.bytes() > INLINE_BYTES_MAX, move || decode(&{ request }));
     let entries = if is_large { streams.context.offload(decode).await?? } else { decode()? };

@@ -8,7 +8,6 @@ use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::limits::RELAY_MS;
 use caudal_broker_api::relay::{SplitWrite, Written, any_partition};
 use caudal_broker_api::topics::Topic;
-use caudal_proto::partitioner;
 use tonic::Status;
 
 use crate::limits::{
@@ -94,7 +93,7 @@ async fn build<'a>(
                 return Err(wrong(format!("topic {} is compacted: set an ordering_key", topic.name)));
             }
             [] => unkeyed,
-            key => partitioner::by_key(key, partitions),
+            key => topic.config.partitioner.partition(key, partitions),
         };
         let key = Some(message.ordering_key.as_bytes()).filter(|key| !key.is_empty());
         let headers = message.attributes.iter().map(|(key, value)| (key.as_str(), Some(value.as_bytes())));

@@ -19,6 +19,7 @@ fn code(error: &PartitionError) -> Code {
         | Reason::InvalidConfigValue
         | Reason::MessageTooLarge
         | Reason::KeyRequired
+        | Reason::MisplacedKey
         | Reason::SchemaViolation => Code::InvalidArgument,
         // The login has expired during the call. The next attempt brings a new token, or is rejected before it gets here.
         Reason::NotAuthenticated => Code::Unavailable,

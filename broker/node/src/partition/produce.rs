@@ -143,6 +143,10 @@ impl Partition {
             self.rejected_batches.note(batch);
             return Err(Refusal::clone(rejection));
         }
+        // The batch was admitted before the setting arrived. Its retry is checked.
+        if self.config.has_key_index && batch.placed_by != Some(self.config.partitioner) {
+            return Err(Refusal::LeaderNotReady);
+        }
         self.check_not_overflowing(shard)?;
         self.check_accepting(bytes, shard).map(|()| None)
     }

@@ -1,4 +1,4 @@
-//! Lets a producer continue after a batch that failed schema validation, once it has aborted that batch's transaction.
+//! Lets a producer continue after a batch that failed schema validation or had a misplaced key, once it has aborted that batch's transaction.
 //!
 //! librdkafka neither reuses the batch's sequence numbers nor bumps its epoch, so its next transaction begins with a gap. Only
 //! this exact gap is accepted: nothing that the producer could still commit is missing in it. A new leader does not know it.

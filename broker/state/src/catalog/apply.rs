@@ -12,7 +12,9 @@ use crate::balancing::Pin;
 use crate::command::{Alteration, Command, Growth, TopicSpec};
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{self, ConfigValue, TopicConfig, Values, check_against_replicas, tiering};
+use crate::topic_config::{
+    self, ConfigValue, TopicConfig, Values, check_against_replicas, key_index, tiering,
+};
 
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked
@@ -149,6 +151,7 @@ impl Catalog {
         let values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
         tiering::check_change(&topic, &config)?;
+        key_index::check_change(&topic, &config)?;
         self.check_applied_sizes(&config)?;
         check_against_replicas(&values, topic.replica_count())?;
         let changes = changes(&topic.values, &values);
@@ -172,6 +175,7 @@ impl Catalog {
         let topic = self.still(&growth.name, growth.id)?;
         let first = topic.partition_count();
         check_growth(first, growth.partitions.len() as i64, growth.from)?;
+        key_index::check_growth(&topic, growth.partitions.len() as i64)?;
         self.check_room(&growth.partitions)?;
         self.check_nodes(&growth.partitions)?;
         let mut grown = Topic::clone(&topic);

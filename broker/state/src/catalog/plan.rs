@@ -20,7 +20,7 @@ use crate::request::{
     TopicAlteration,
 };
 use crate::topic::Topic;
-use crate::topic_config::{self, ConfigSource, ConfigValue, TopicConfig};
+use crate::topic_config::{self, ConfigSource, ConfigValue, TopicConfig, key_index};
 use crate::topic_defaults::TopicDefaults;
 
 impl Catalog {
@@ -143,6 +143,7 @@ impl Catalog {
         };
         let partitions = check_partitions(partitions)?;
         let values = topic_config::resolve(&topic.configs, defaults)?;
+        key_index::check_level(&values, self.level_in_use())?;
         topic_config::check_against_replicas(&values, replicas)?;
         self.check_store_is_shared(&TopicConfig::from_values(&values)?, defaults)?;
         let pinned = !topic.chosen.is_empty();
@@ -207,18 +208,25 @@ impl Catalog {
             let value = topic_config::check_later(key, value)?;
             values.push((key.clone(), Some(ConfigValue { value, source: ConfigSource::Topic })));
         }
+
+        // Defaults depend on whether the topic has a key index after this change.
+        let mut kept = altered(&topic.values, &values);
+        kept.retain(|key, _| !wanted.unset.contains(key));
         for key in wanted.unset.into_iter().collect::<BTreeSet<_>>() {
             topic_config::key(&key)?;
             if wanted.set.contains_key(&key) {
                 let why = format!("{key} is both set and unset");
                 return Err(Refusal::InvalidArgument { field: "unset".to_owned(), why });
             }
-            let default = defaults.resolve(&key);
+            let default = key_index::default_of(&key, &kept).or_else(|| defaults.resolve(&key));
             values.push((key, default));
         }
+
         let after = altered(&topic.values, &values);
+        key_index::check_level(&after, self.level_in_use())?;
         let config = TopicConfig::from_values(&after)?;
         topic_config::tiering::check_change(topic, &config)?;
+        key_index::check_change(topic, &config)?;
         if !topic.config.tiering.enabled {
             self.check_store_is_shared(&config, defaults)?;
         }
@@ -239,6 +247,7 @@ impl Catalog {
     ) -> Result<(Growth, i32), Refusal> {
         let topic = self.changeable(&name)?;
         check_growth(topic.partition_count(), i64::from(count), from)?;
+        key_index::check_growth(topic, i64::from(count))?;
         let mut room = self.room(takers);
         let replicas = check_replicas(Some(topic.replica_count()), room.sites.len())?;
         if !chosen.is_empty() {

@@ -18,7 +18,7 @@ use crate::recovery::SuccessorReplica;
 use crate::remote::{FoundTopic, RemoteChange, RemoteCommand, RemoteDeletion, RemoteRequest, Takeover};
 use crate::request::{Answered, Plan, Reply};
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{ConfigSource, ConfigValue, TopicConfig};
+use crate::topic_config::{ConfigSource, ConfigValue, TopicConfig, key_index};
 use crate::topic_defaults::TopicDefaults;
 
 impl Catalog {
@@ -166,6 +166,9 @@ impl Catalog {
             let enabled = ConfigValue { value: "true".to_owned(), source: ConfigSource::Topic };
             topic.values.insert("remote.storage.enable".to_owned(), enabled);
             Arc::make_mut(&mut topic.config).tiering.enabled = true;
+            // It was turned off before the topic was tiered.
+            topic.values.remove(key_index::INDEX.name);
+            Arc::make_mut(&mut topic.config).has_key_index = false;
             self.assume_floor();
         }
         let takeover = Some(Epoch { revision: 0, ..epoch });

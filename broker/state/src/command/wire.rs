@@ -8,10 +8,11 @@ use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, Top
 use crate::access::wire::WireAccessChange;
 use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
-use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL, LENDERS_LEVEL};
+use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL, KEY_SETTINGS_LEVEL, LENDERS_LEVEL};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::remote::{RemoteChange, Takeover};
+use crate::topic_config::key_index::is_key_setting;
 use crate::topic_wire::{
     WireNodes, WireValue, read_id, read_nodes, read_uuid, read_values, write_id, write_nodes, write_values,
 };
@@ -292,7 +293,22 @@ fn level_of(command: &Command) -> u32 {
             DEFAULT_REPLICAS_LEVEL
         }
         Command::Recover(spec) if !spec.lenders.is_empty() => LENDERS_LEVEL,
+        _ if has_key_setting(command) => KEY_SETTINGS_LEVEL,
         _ => FLOOR_LEVEL,
+    }
+}
+
+/// Whether a command gives a value to `key.index` or `key.partitioner`. Any release can remove a setting that is absent.
+fn has_key_setting(command: &Command) -> bool {
+    let is_created_with = |spec: &TopicSpec| spec.values.keys().any(|name| is_key_setting(name));
+    match command {
+        Command::CreateTopics { topics, .. } => topics.iter().any(is_created_with),
+        Command::Remote(RemoteChange::TakeOver(spec, _)) => is_created_with(spec),
+        Command::AlterTopics { topics } => {
+            let mut values = topics.iter().flat_map(|topic| &topic.values);
+            values.any(|(name, value)| value.is_some() && is_key_setting(name))
+        }
+        _ => false,
     }
 }
 

@@ -72,7 +72,9 @@ fn a_change_of_the_keys_needs_a_level() {
         };
         format!("{} {effect} {:?} {}", key.name, key.accepts, key.default).trim_end().to_owned()
     };
-    assert_eq!(KEYS.iter().map(describe).collect::<Vec<_>>(), FLOOR.lines().collect::<Vec<_>>());
+    // `catalog/tests/key_index.rs` tests the level of the others.
+    let of_floor = KEYS.iter().filter(|key| !key_index::is_key_setting(key.name));
+    assert_eq!(of_floor.map(describe).collect::<Vec<_>>(), FLOOR.lines().collect::<Vec<_>>());
 }
 
 #[test]
@@ -93,8 +95,12 @@ fn keys_that_act_reach_the_typed_configuration() {
         ("min.compaction.lag.ms", "9"),
         ("max.compaction.lag.ms", "10"),
         ("delete.retention.ms", "11"),
+        ("key.index", "true"),
+        ("key.partitioner", "crc32"),
     ]);
     let expected = TopicConfig {
+        has_key_index: true,
+        partitioner: Partitioner::Crc32,
         retention_ms: None,
         has_built_in_retention: false,
         retention_bytes: Some(1000),

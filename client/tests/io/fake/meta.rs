@@ -60,6 +60,7 @@ fn metadata(state: &State, reference: &wire::TopicRef) -> wire::TopicMetadata {
         max_message_bytes: topic.max_message_bytes,
         compacted: false,
         partitioner: String::new(),
+        has_key_index: false,
         name,
         error: None,
     }

@@ -260,7 +260,10 @@ async fn describe(
             let import_source = import_source.map(|config| config.value.clone()).unwrap_or_default();
             let mut settings = BTreeMap::new();
             for config in topic.configs.into_iter().filter(|config| config.key != IMPORT_SOURCE) {
+                // That is the default of a topic that was created with a key index, and of no other.
+                let keeps_records = config.key == "retention.ms" && config.value == "-1";
                 let is_default = config.source == ConfigSource::Default
+                    && !keeps_records
                     && *defaults.entry(config.key.clone()).or_insert_with(|| config.value.clone())
                         == config.value;
                 if !is_default {

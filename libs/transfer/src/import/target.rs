@@ -5,11 +5,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use caudal_client::administration::storage::{IMPORT_SOURCE, TopicImport};
-use caudal_client::administration::topics::{GrowthOptions, NewTopic};
+use caudal_client::administration::topics::{GrowthOptions, NewTopic, TopicAlteration};
 use caudal_client::{Client, ErrorKind};
 
 use super::{Error, Importer};
 use crate::tasks::concurrently;
+
+const KEY_INDEX: &str = "key.index";
 
 /// How many partitions are asked for their ends at once.
 const CONCURRENT_REQUESTS_MAX: usize = 64;
@@ -96,11 +98,7 @@ impl Target {
                     return Err(Error::OtherSource { topic: topic(), source_id: source });
                 }
                 TargetState::Importing { partitions, .. } if partitions < spec.partitions => {
-                    let missing = spec.partitions - partitions;
-                    let added = client
-                        .admin()
-                        .add_partitions(&spec.name, missing, GrowthOptions::expecting(partitions))
-                        .await;
+                    let added = grow(client, spec, partitions).await;
                     if added.is_err() && state(client, &spec.name).await? == before {
                         added?;
                     }
@@ -128,6 +126,32 @@ impl Target {
         let open = |partition| Importer::open(self.import.clone(), self.name.clone(), partition);
         concurrently(CONCURRENT_REQUESTS_MAX, partitions.map(open).collect::<Vec<_>>()).await
     }
+}
+
+/// Adds the missing partitions. The source can have added them only while its key index was off, so the copy does the same.
+async fn grow(client: &Client, spec: &TargetSpec, partitions: i32) -> Result<(), caudal_client::Error> {
+    let admin = client.admin();
+    let set_index = async |value: &str| {
+        let mut alteration = TopicAlteration::new(&spec.name);
+        alteration.set.insert(KEY_INDEX.to_owned(), value.to_owned());
+        admin.alter_topics(vec![alteration], false).await?.into_iter().try_for_each(|(_, it)| it.map(drop))
+    };
+
+    let mut was_indexed = false;
+    for (_, copy) in admin.describe_topics(&[&spec.name]).await? {
+        was_indexed = copy?.configs.iter().any(|config| config.key == KEY_INDEX && config.value == "true");
+    }
+    if was_indexed {
+        set_index("false").await?;
+    }
+
+    admin
+        .add_partitions(&spec.name, spec.partitions - partitions, GrowthOptions::expecting(partitions))
+        .await?;
+    if was_indexed && spec.config.get(KEY_INDEX).is_some_and(|value| value == "true") {
+        set_index("true").await?;
+    }
+    Ok(())
 }
 
 async fn create(client: &Client, spec: &TargetSpec) -> Result<(), Error> {

@@ -22,12 +22,15 @@ const ALWAYS_COPIED: [&str; 13] = [
 ];
 
 /// Settings that are copied only if the topic overrides them.
-pub(super) const COPIED_IF_SET: [&str; 3] = [SEGMENT_BYTES, "durability", "memory.sync"];
+pub(super) const COPIED_IF_SET: [&str; 5] =
+    [SEGMENT_BYTES, "durability", "memory.sync", KEY_INDEX, PARTITIONER];
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const DELETE_RETENTION: &str = "delete.retention.ms";
 const DIRTY_RATIO: &str = "min.cleanable.dirty.ratio";
+const KEY_INDEX: &str = "key.index";
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const PARTITIONER: &str = "key.partitioner";
 const SEGMENT_BYTES: &str = "segment.bytes";
 const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
@@ -50,9 +53,13 @@ pub struct Settings {
 impl Settings {
     pub(super) fn translate(source: &[Config]) -> Settings {
         let mut settings = Settings::default();
+        let is_indexed = source.iter().any(|config| config.name == KEY_INDEX && config.value == "true");
         for config in source {
             let (name, value, is_set) = (config.name.as_str(), config.value.as_str(), config.is_override);
+            // The partitioner can be a broker default on either side. Older targets do not know it, so it is not always copied.
+            let places_keys = name == PARTITIONER && (is_indexed || value != "murmur2");
             if ALWAYS_COPIED.contains(&name)
+                || places_keys
                 || crate::tiering::is_setting(name)
                 || (is_set && COPIED_IF_SET.contains(&name))
             {

@@ -54,6 +54,7 @@ pub(crate) fn waiting_topic_flaw(config: &TopicConfig) -> Option<&'static str> {
         (!config.compacts, "cleanup.policy=delete"),
         (config.durability == Durability::Synced, "durability=synced"),
         (!config.validation.is_enabled(), "no schema validation"),
+        (!config.has_key_index, "key.index=false"),
     ];
     requirements.into_iter().find(|(is_met, _)| !is_met).map(|(_, requirement)| requirement)
 }

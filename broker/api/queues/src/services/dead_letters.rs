@@ -10,7 +10,7 @@ use caudal_broker_base::rights::Operation;
 use caudal_broker_queues::{Action, DeadRecord, DeadRecords, Definition, Leased, Outcome, Request, Span};
 use caudal_broker_state::Topic;
 use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
-use caudal_proto::{partitioner, v1};
+use caudal_proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -232,8 +232,8 @@ fn batches(target: &Topic, letters: Vec<Letter>) -> Vec<(i32, Vec<Letter>)> {
     let (mut full, mut open) = (Vec::new(), BTreeMap::<_, (usize, Vec<Letter>)>::new());
     for (dead, record) in letters {
         let (count, size) = (target.partition_count(), size(&record));
-        let partition =
-            record.key.as_ref().map_or(dead.partition.number % count, |key| partitioner::by_key(key, count));
+        let by_key = record.key.as_ref().map(|key| target.config.partitioner.partition(key, count));
+        let partition = by_key.unwrap_or(dead.partition.number % count);
         let (bytes, batch) = open.entry((partition, record.key.is_some())).or_default();
         if !batch.is_empty() && *bytes + size > target.config.max_message_bytes {
             full.push((partition, std::mem::take(batch)));

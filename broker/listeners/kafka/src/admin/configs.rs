@@ -9,7 +9,7 @@ use caudal_broker_api::access::{self, Right};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
 use caudal_broker_api::topics::{
     Accepts, ConfigSource, ConfigValue, IMPORT_SOURCE, TOPIC_KEYS, Topic, TopicKey, TopicValues, Validation,
-    topic_ref,
+    is_key_setting, topic_ref,
 };
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
@@ -99,7 +99,9 @@ impl Entry {
 /// Whether Apache Kafka lacks this topic setting. It is then reported as read-only, although requests can change it: MirrorMaker copies
 /// all other settings, and Kafka rejects a topic that has an unknown one (ADR 95).
 fn is_unknown_to_kafka(name: &str) -> bool {
-    matches!(name, "durability" | "memory.sync" | IMPORT_SOURCE) || Validation::has_setting(name)
+    matches!(name, "durability" | "memory.sync" | IMPORT_SOURCE)
+        || is_key_setting(name)
+        || Validation::has_setting(name)
 }
 
 /// Kafka's number of a source.

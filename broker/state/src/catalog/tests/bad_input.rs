@@ -115,6 +115,7 @@ fn more_topics_than_a_request_may_name() {
 #[test]
 fn a_change_too_large_for_one_entry() {
     let mut control = Control::with_brokers(1);
+    control.ask(Request::UseLevel(LEVEL));
     let all = configs(&TOPIC_KEYS.iter().map(|key| (key.name, key.default)).collect::<Vec<_>>());
     let name = |n: usize| format!("{}{n}", "x".repeat(200));
     let mut topics: Vec<_> = (0..TOPICS_PER_REQUEST_MAX)

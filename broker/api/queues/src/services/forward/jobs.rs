@@ -6,7 +6,7 @@ use bytes::Bytes;
 use caudal_broker_queues::ladder::rung_for;
 use caudal_proto::delay::{self, DELIVER_AT, DUE_HEADER, FORWARD_DELAY_MS, SOURCE_HEADER};
 use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
-use caudal_proto::{partitioner, v1};
+use caudal_proto::v1;
 
 use crate::forward::Route;
 
@@ -99,15 +99,21 @@ impl Route {
 
     fn target_partition(&self, record: &v1::Record, turn: u16) -> i32 {
         let count = self.target.partition_count();
-        let by_key = || record.key.as_ref().map(|key| partitioner::by_key(key, count));
-        self.source_partition(record, count).or_else(by_key).unwrap_or(i32::from(turn) % count)
+        let by_key = record.key.as_ref().map(|key| self.target.config.partitioner.partition(key, count));
+        let required = by_key.filter(|_| self.target.config.has_key_index);
+        required
+            .or_else(|| self.source_partition(record, count))
+            .or(by_key)
+            .unwrap_or(i32::from(turn) % count)
     }
 
-    /// The partition that the producer chose, if its topic has `count` partitions too.
+    /// The partition that the producer chose, if its topic has `count` partitions too, and would place its key alike.
     fn source_partition(&self, record: &v1::Record, count: i32) -> Option<i32> {
         let mut source = text_header(record, SOURCE_HEADER)?.split(':');
         let topic = self.owner.api.views().topic_by_name(source.next()?)?;
         let partition = source.next()?.parse().ok()?;
-        (topic.partition_count() == count && (0..count).contains(&partition)).then_some(partition)
+        let places_alike = record.key.is_none() || topic.config.partitioner == self.target.config.partitioner;
+        (places_alike && topic.partition_count() == count && (0..count).contains(&partition))
+            .then_some(partition)
     }
 }
