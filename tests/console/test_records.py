@@ -66,7 +66,7 @@ def test_the_end_of_a_long_key_is_visible(tab, site, topic):
     # The text of a cell includes what its style cuts off, so this measures where the last characters are.
     is_end_visible = """cell => {
         const end = document.createRange();
-        end.selectNodeContents(cell.lastChild);
+        end.selectNodeContents(cell.querySelector("a").lastChild);
         const [text, box] = [end.getBoundingClientRect(), cell.getBoundingClientRect()];
         return end.toString().endsWith("order-0017") && box.left <= text.left && text.right <= box.right;
     }"""
@@ -74,6 +74,25 @@ def test_the_end_of_a_long_key_is_visible(tab, site, topic):
         tab.page.set_viewport_size({"width": width, "height": 700})
         tab.open(f"topics/{topic}{query}")
         assert tab.rows("Records").locator("td.key").evaluate(is_end_visible), width
+
+
+def test_a_key_leads_to_its_history(tab, site, topic):
+    key = f"../%2F {MARKUP}"
+    site.produce(topic, ["first", "second"], "-k", key)
+    site.produce(topic, ["other"], "-k", "car-7")
+    tab.open(f"topics/{topic}")
+    tab.fill({"Search for": key, "Match": "Exact key"})
+    tab.press("Search")
+    expect(values(tab)).to_have_text(["Current second", "first"])
+    expect(tab.field("Key")).to_have_value(key)
+    expect(tab.main.locator("img, script")).to_have_count(0)
+
+    tab.follow("Records")
+    tab.follow("car-7")
+    expect(values(tab)).to_have_text(["Current other"])
+    tab.fill({"Key": "car"})
+    tab.press("Search")
+    tab.shows("No record has this key")
 
 
 def test_a_record_keeps_its_exact_numbers_and_bytes(tab, site, topic):

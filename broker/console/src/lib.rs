@@ -8,7 +8,7 @@
 //! | `routes`, `call`, `reply` | the table of routes, a request as handlers see it, and what they return |
 //! | `pages` | the handlers that only read |
 //! | `changes` | the forms, their dry runs and their equivalent commands |
-//! | `scan` | the bounded search through partitions |
+//! | `scan` | the bounded search through partitions, and the read of a key's history |
 //! | `view` | the layout, tables, charts and record values |
 //!
 //! # Invariants
@@ -19,6 +19,7 @@
 mod assets;
 mod call;
 mod changes;
+mod encoded;
 mod escapes;
 mod json;
 mod limits;

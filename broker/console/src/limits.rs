@@ -58,6 +58,12 @@ pub(crate) const DECODED_RECORDS_MAX: usize = if cfg!(test) { 20 } else { 65_536
 /// The length of a search text.
 pub(crate) const SEARCH_BYTES_MAX: usize = 1000;
 
+/// A longer key has no link to its history, because its escaped form must fit into a URL along with a cursor.
+pub(crate) const LINKED_KEY_BYTES_MAX: usize = 1000;
+
+/// After a search by key that takes this long, the page of a topic without a key index recommends one.
+pub(crate) const SLOW_HISTORY_MS: u64 = 250;
+
 /// The compiled size of a regular expression. In the worst case, the time for each byte searched grows with it.
 pub(crate) const REGEX_BYTES_MAX: usize = 64 << 10;
 

@@ -44,6 +44,7 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Page "/topics/{topic}" => pages::records::list::page,
     Page "/topics/{topic}/tail" => pages::records::list::tail,
     Page "/topics/{topic}/download" => pages::records::list::download,
+    Page "/topics/{topic}/key" => pages::records::history::page,
     Page "/topics/{topic}/record" => pages::records::single::page,
     Page "/topics/{topic}/record/download" => pages::records::single::download,
     Page "/topics/{topic}/partitions" => pages::topic::partitions,

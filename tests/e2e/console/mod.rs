@@ -4,6 +4,7 @@ mod connections;
 mod dead_letters;
 mod exposure;
 mod import_mode;
+mod keys;
 mod login;
 mod losses;
 mod validation;

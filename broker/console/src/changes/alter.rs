@@ -89,6 +89,14 @@ pub(super) fn plain_value(key: &str, value: &str) -> Result<String, Failure> {
 
 pub(crate) async fn partitions(call: &Call) -> Outcome {
     let target = Target::find(call, Operation::Alter)?;
+    if target.topic.config.has_key_index {
+        let message = format!(
+            "cannot add partitions to topic {}: it has key.index=true, and they would move its keys",
+            call.topic
+        );
+        return Err(Failure::new(StatusCode::CONFLICT, message));
+    }
+
     let hint = format!(
         "The topic has {}. Partitions cannot be removed later.",
         plural(target.topic.partition_count(), "partition")

@@ -8,10 +8,11 @@ use caudal_broker_api::topics::{Topic, partition_id, topic_id_bytes};
 use caudal_proto::v1::{self, Reason};
 use maud::{Markup, html};
 
-use self::draft::{Draft, ENCODINGS, Fields};
+use self::draft::{Draft, Fields};
 use self::encoding::Schemas;
 use super::{Change, Command, Effect, Target, only};
 use crate::call::Call;
+use crate::encoded::ENCODINGS;
 use crate::limits::WRITE_PATIENCE;
 use crate::pages::records::single;
 use crate::reply::{Failure, Outcome};

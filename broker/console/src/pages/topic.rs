@@ -1,5 +1,6 @@
 //! The heading that all pages of a topic share, and the pages of its partitions and groups.
 
+use std::slice;
 use std::sync::Arc;
 
 use caudal_broker_api::access::{Operation, Right};
@@ -9,6 +10,7 @@ use caudal_proto::v1;
 use maud::{Markup, html};
 
 use super::groups::time_lag;
+use super::records::history;
 use super::storage;
 use crate::call::Call;
 use crate::changes::Command;
@@ -17,13 +19,14 @@ use crate::view::chart;
 use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
-use crate::view::text::{byte_rate, count, known, sentence};
+use crate::view::text::{byte_rate, count, known, prose, sentence};
 use crate::view::widgets::{Tone, badge, card, command, empty, figures, missing, name_link, notice, tabs};
 
 pub(super) struct Heading {
     pub topic: Arc<Topic>,
     statistics: v1::GetStatisticsResponse,
     states: Vec<v1::PartitionState>,
+    key_index: Option<v1::TopicKeyIndex>,
 }
 
 impl Heading {
@@ -34,7 +37,18 @@ impl Heading {
             context.list_partitions(v1::ListPartitionsRequest { topic: name.clone(), internal: false })?;
         let statistics =
             context.statistics(v1::GetStatisticsRequest { topic: name, lags, ..Default::default() }).await?;
-        Ok(Heading { topic, statistics, states: states.partitions })
+
+        // A description may cost a request to each leader, so other topics do without it.
+        let key_index = match topic.config.has_key_index {
+            true => context
+                .describe_topics(slice::from_ref(&call.topic))
+                .await?
+                .topics
+                .pop()
+                .and_then(|it| it.key_index),
+            false => None,
+        };
+        Ok(Heading { topic, statistics, states: states.partitions, key_index })
     }
 
     pub(super) fn page(&self, call: &Call, tab: &str, content: Markup) -> Page {
@@ -45,6 +59,7 @@ impl Heading {
         let may = |operation| call.context.may(Right::topic(operation, &topic.name));
         let pages = [
             may(Operation::Read).then(|| ("Records", url(""))),
+            may(Operation::Read).then(|| (history::TAB, url("/key"))),
             Some(("Partitions", url("/partitions"))),
             Some(("Groups", url("/groups"))),
             Some(("Queues", url("/queues"))),
@@ -67,6 +82,7 @@ impl Heading {
                 ("Fetched", &known(rates.map(|rates| byte_rate(rates.fetched_bytes.into())))),
             ]))
             @if let Some(remote) = remote { (storage::totals(remote)) }
+            @if let Some(index) = &self.key_index { (key_index(index)) }
             (tabs("Topic", tab, &pages.into_iter().flatten().collect::<Vec<_>>()))
             (content)
         };
@@ -81,6 +97,11 @@ impl Heading {
             ..Page::new(Section::Topics, &topic.name, body)
         }
     }
+}
+
+fn key_index(index: &v1::TopicKeyIndex) -> Markup {
+    let tone = if index.active { Tone::Good } else { Tone::Warning };
+    notice(tone, prose(&format!("key index ({}): {}", show_size(index.bytes), index.state)))
 }
 
 /// A sum over the partitions of a topic. Only leaders report their partitions, so it may be a lower bound, or unknown.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api::topics::Topic;
 use caudal_proto::batch::Record;
 use caudal_proto::v1;
 use caudal_proto::v1::get_schema_request::Schema as Lookup;
@@ -63,14 +64,22 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
-    /// `subject` is that of binary values without an id.
-    pub(super) async fn new(context: &RequestContext, subject: Option<String>) -> Decoder {
-        let bound = match subject {
-            Some(subject) => Some(newest_ids(context, subject).await),
+    /// `None` if the cluster has no schemas.
+    pub(super) async fn for_topic(context: &RequestContext, topic: &Topic) -> Option<Decoder> {
+        if !context.has_schemas() {
+            return None;
+        }
+
+        // Binary values without an id are decoded with the topic's subject.
+        let validation = topic.config.validation;
+        let subject = topic.describe().into_iter().find(|(key, _)| *key == "schema.subject");
+        let bound = match subject.filter(|_| validation.is_bound && !validation.is_json) {
+            Some((_, subject)) => Some(newest_ids(context, subject.value).await),
             None => None,
         };
+
         let (context, runtime) = (context.clone(), Handle::current());
-        Decoder { context, runtime, bound, lookups: Mutex::default(), unsearched: AtomicU64::new(0) }
+        Some(Decoder { context, runtime, bound, lookups: Mutex::default(), unsearched: AtomicU64::new(0) })
     }
 
     /// The text to search instead of the stored bytes.

@@ -7,10 +7,12 @@
 mod cursor;
 pub(crate) mod decode;
 pub(crate) mod filter;
+pub(crate) mod history;
 mod lane;
 mod merge;
 mod turns;
 
+use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -142,16 +144,7 @@ impl Query {
         let logs = call.context.relay_list_offsets(request, READ_PATIENCE).await?.results;
         let ranges =
             partitions.zip(logs.iter().enumerate()).map(|(number, (at, log))| (number, self.range(at, log)));
-        let (mut decoder, validation) = (None, topic.config.validation);
-        if call.context.has_schemas() {
-            let subject = topic
-                .describe()
-                .into_iter()
-                .find(|(key, _)| *key == "schema.subject")
-                .map(|(_, it)| it.value);
-            let subject = subject.filter(|_| validation.is_bound && !validation.is_json);
-            decoder = Some(Arc::new(Decoder::new(&call.context, subject).await));
-        }
+        let decoder = Decoder::for_topic(&call.context, &topic).await.map(Arc::new);
         let (merge, decoded, elapsed_ms) =
             self.read(call, reference, ranges.collect(), decoder.clone()).await?;
         let coverage =
@@ -211,8 +204,6 @@ impl Query {
         let plan = Plan { backwards: self.is_backwards(), filter, limit: self.limit };
         let isolation = if self.uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
         let mut merge = Merge::new(ranges, plan, budget);
-        let failed =
-            |error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"));
         loop {
             let mut items = merge.next_fetch();
             if items.is_empty() {
@@ -264,6 +255,10 @@ impl Query {
             error,
         }
     }
+}
+
+fn failed(error: impl Display) -> Failure {
+    Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"))
 }
 
 #[cfg(test)]

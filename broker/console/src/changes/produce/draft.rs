@@ -2,21 +2,17 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use caudal_broker_api::errors::shown;
-use caudal_display::escape::is_plain;
 use caudal_display::size::show_size;
 use caudal_proto::batch::Record;
 use caudal_proto::redrive::{SOURCE_HEADER, is_bookkeeping};
 use caudal_proto::v1;
 
 use crate::changes::command::{Command, word};
+use crate::encoded::{self, as_text, decode};
 use crate::limits::FORM_BYTES_MAX;
 use crate::reply::Failure;
 use crate::url::Parameters;
-
-/// The values of the fields that select a format, with their labels.
-pub(super) const ENCODINGS: [(&str, &str); 3] = [("text", "Text"), ("hex", "Hex"), ("base64", "Base64")];
 
 /// The contents of the form for a copy of a record. Submitting them produces the same bytes, without the headers that
 /// would make the copy a dead letter or a redriven record.
@@ -28,13 +24,6 @@ pub(super) struct Fields {
     pub value_format: &'static str,
     pub headers: String,
     pub headers_format: &'static str,
-}
-
-/// The bytes as text, if a browser would submit that text unchanged.
-fn as_text(bytes: &[u8], is_multiline: bool) -> Option<&str> {
-    str::from_utf8(bytes)
-        .ok()
-        .filter(|text| text.chars().all(|c| is_plain(c) || c == '\t' || (is_multiline && c == '\n')))
 }
 
 impl Fields {
@@ -89,23 +78,9 @@ impl Fields {
 #[derive(Debug, PartialEq)]
 pub(super) struct Draft(pub v1::Record);
 
-fn decode(text: &str, format: &str, what: &str) -> Result<Bytes, Failure> {
-    let bytes = match format {
-        "hex" => hex::decode(text.replace(char::is_whitespace, "")).ok(),
-        "base64" => STANDARD.decode(text.split_whitespace().collect::<String>()).ok(),
-        // Browsers submit every line break as CRLF.
-        _ => Some(text.replace("\r\n", "\n").into_bytes()),
-    };
-    bytes.map(Bytes::from).ok_or_else(|| {
-        Failure::invalid(format!("{what} is not valid {format}: correct it, or choose another format"))
-    })
-}
-
 impl Draft {
     /// An empty key is null unless it is encoded. A header without `=` has a null value.
     pub(super) fn parse(form: &Parameters) -> Result<Draft, Failure> {
-        let has_key = !form.text("key").is_empty() || matches!(form.text("key_format"), "hex" | "base64");
-        let key = has_key.then(|| decode(form.text("key"), form.text("key_format"), "the key"));
         let has_value = form.text("value_format") != "null";
         if !has_value && !form.text("value").trim().is_empty() {
             return Err(Failure::invalid(
@@ -128,7 +103,7 @@ impl Draft {
         });
         let headers = headers.collect::<Result<_, _>>()?;
         Ok(Draft(v1::Record {
-            key: key.transpose()?,
+            key: encoded::key(form)?,
             value: value.transpose()?,
             headers,
             timestamp_ms: None,
@@ -173,6 +148,7 @@ impl Draft {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use caudal_proto::batch::{Builder, Codec, records};
     use proptest::prelude::*;
 

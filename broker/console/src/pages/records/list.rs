@@ -9,7 +9,8 @@ use caudal_display::size::show_size;
 use http::StatusCode;
 use maud::{Markup, html};
 
-use super::{coverage, rows};
+use super::coverage;
+use super::rows::Rows;
 use crate::call::Call;
 use crate::changes::Command;
 use crate::limits::{DOWNLOAD_BYTES_MAX, PARTITIONS_PER_SCAN, RECORDS_PER_PAGE, RECORDS_PER_POLL};
@@ -28,6 +29,9 @@ const SELECTION: [&str; 8] = ["from", "offset", "time", "partition", "q", "match
 
 const ORIGINS: [(&str, &str); 4] =
     [("newest", "Newest"), ("oldest", "Oldest"), ("offset", "Offset"), ("time", "Time")];
+
+/// The choice of `match` that leads to the key's history instead of a scan.
+const EXACT_KEY: (&str, &str) = ("key", "Exact key");
 
 fn query(call: &Call) -> Result<Query, Failure> {
     let parameters = &call.parameters;
@@ -71,6 +75,11 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     if may(Operation::Describe) && !may(Operation::Read) {
         return Ok(Reply::Redirect(call.options.topic_url(&call.topic, "/partitions")));
     }
+    if call.parameters.text("match") == EXACT_KEY.0 {
+        let history = call.options.topic_url(&call.topic, "/key").with("key", call.parameters.text("q"));
+        return Ok(Reply::Redirect(history));
+    }
+
     let heading = Heading::load(call, false).await?;
     let scanning = async {
         let query = query(call)?;
@@ -100,7 +109,7 @@ fn search_form(parameters: &Parameters, action: Url) -> Markup {
             (parameters.field("time", "Time (UTC)").only_if("time").placeholder("-1h or 2026-11-25 08:00").input())
             (parameters.field("partition", "Partition").placeholder("All").input())
             (parameters.field("q", "Search for").placeholder("Anything in a key, value or header").input())
-            (parameters.field("match", "Match").select(&KINDS))
+            (parameters.field("match", "Match").select(&[&KINDS[..], &[EXACT_KEY]].concat()))
             (parameters.field("in", "Look in").select(&PARTS))
             @if parameters.get("uncommitted").is_some() { input type="hidden" name="uncommitted" value="1"; }
             button { (Icon::SEARCH) "Search" }
@@ -157,7 +166,7 @@ fn results(call: &Call, found: &Found, query: &Query) -> Markup {
                 }
             }
             p #tail role="status" {}
-            (rows::table(call, found, query))
+            (Rows::of(found, query).table(call))
             @if found.records.is_empty() { div.blank { (nothing(call, found, query)) } }
             (coverage::links(found, query, url(call, "")))
         }
@@ -194,7 +203,7 @@ pub(crate) async fn tail(call: &Call) -> Outcome {
     Ok(Reply::Fragment(html! {
         table data-cursor=(found.next_poll()) data-skipped=(skipped) data-failed=(failed) {
             tbody {
-                (rows::rows(call, &found, &query))
+                (Rows::of(&found, &query).body(call))
                 @if skipped > 0 { tr.skipped { td colspan="6" { "Skipped " (plural(skipped, "offset")) " to keep up" } } }
             }
         }

@@ -6,6 +6,7 @@ use http::StatusCode;
 use maud::{Markup, html};
 
 use super::decoded::{origin, shown};
+use super::history;
 use crate::call::Call;
 use crate::changes::Command;
 use crate::limits::DETAIL_BYTES;
@@ -76,6 +77,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     };
     let actions = html! {
         a.button href=(url("").with("from", "offset")) { "Show in topic" }
+        @if let Some(url) = record.key.as_ref().and_then(|key| history::link(call, key)) { a.button href=(url) { (history::TAB) } }
         @if let Some(letter) = &letter { (letter.action) }
         @else if call.offers(Right::topic(Operation::Write, topic)) { a.button href=(url("/produce")) { "Send again" } }
     };
