@@ -3,6 +3,7 @@
 usage: python3 -m tests.streams.main CAUDAL [STEP…]
 
 The steps are those of `steps.py`, which share one cluster, and `mixed`, which has its own with two brokers of the previous release.
+`keys` has its own too, and reads by key through the faults of `key_steps.py`. It runs only if it is named.
 `run.sh` installs the libraries and generates the stubs. After a failure, the logs and the clients' events are kept.
 """
 
@@ -18,6 +19,7 @@ from pathlib import Path
 from tests.testbed import Broken, in_folder, lifeline, offline
 from tests.faults import released
 from tests.streams import haproxy, steps
+from tests.streams.key_steps import run_keys
 from tests.streams.workload import CA, TOPICS, Workload, check
 
 MEMBERS = 3
@@ -140,8 +142,9 @@ def run_mixed(binary: str, old_binary: str) -> None:
 
 
 def main() -> None:
-    known = [*steps.STEPS, "mixed"]
-    names = sys.argv[2:] or known
+    defaults = [*steps.STEPS, "mixed"]
+    known = [*defaults, "keys"]
+    names = sys.argv[2:] or defaults
     if len(sys.argv) < 2 or not set(names) <= set(known):
         sys.exit(f"usage: python3 -m tests.streams.main CAUDAL [STEP…]\nsteps: {' '.join(known)}")
     binary = os.path.abspath(sys.argv[1])
@@ -151,12 +154,16 @@ def main() -> None:
     os.environ["no_proxy"] += f",{haproxy.NAME}"
 
     try:
-        if faults := [name for name in names if name != "mixed"]:
+        if faults := [name for name in names if name in steps.STEPS]:
             print("--- three brokers behind HAProxy", flush=True)
             run_faults(binary, faults)
         if old_binary:
             print(f"--- one broker behind HAProxy, and two of {released.VERSION}", flush=True)
             run_mixed(binary, old_binary)
+        if "keys" in names:
+            print("--- reads by key from three brokers behind HAProxy", flush=True)
+            with running(binary) as load:
+                run_keys(load)
     except Broken as error:
         sys.exit(f"FAILED: {error}")
 

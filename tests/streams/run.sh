@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Publish and Consume through HAProxy, under faults and in a cluster with brokers of the previous release. Needs root, haproxy and iproute2.
-# usage: run.sh [STEP…]    (default: all; see main.py)
+# Publish, Consume and reads by key through HAProxy, under faults and in a cluster with brokers of the previous release. Needs root, haproxy and iproute2.
+# usage: run.sh [STEP…]    (default: all except keys; see main.py)
 # CAUDAL_BIN: see examples/brokers.sh. CAUDAL_RELEASED: see tests/faults/released.py.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -11,7 +11,7 @@ python3 -m venv "$scratch/venv"
 python=$scratch/venv/bin/python
 "$python" -m pip install --quiet --disable-pip-version-check pytest==9.2.0 grpcio==1.86.1 grpcio-tools==1.86.1 confluent-kafka==2.16.2
 packages=$("$python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
-"$python" -m grpc_tools.protoc -I "$root/proto" --python_out="$packages" --grpc_python_out="$packages" "$root"/proto/caudal/v1/{record,stream}.proto
+"$python" -m grpc_tools.protoc -I "$root/proto" --python_out="$packages" --grpc_python_out="$packages" "$root"/proto/caudal/v1/*.proto
 
-"$python" -m pytest --quiet "$here/test_stream_history.py"
+"$python" -m pytest --quiet "$here"/test_{key,stream}_history.py
 "$python" -m tests.streams.main "$CAUDAL_BIN" "$@"

@@ -61,9 +61,9 @@ class Workload:
         self.clients.append(Client(enter, module, role, defaults | options))
         return self.clients[-1]
 
-    def start_thin(self, role: str, **options: Any) -> Client:
+    def start_thin(self, role: str, module: str = "thin_clients", **options: Any) -> Client:
         """Starts a client behind the load balancer."""
-        return self._start(self.haproxy.enter, "thin_clients", role, {"address": self.haproxy.address, **options})
+        return self._start(self.haproxy.enter, module, role, {"address": self.haproxy.address, **options})
 
     def start_full(self, role: str, **options: Any) -> Client:
         address = self.cluster.addresses("grpc" if role == "cli" else "kafka")
@@ -192,13 +192,16 @@ class Workload:
         check(self.group, self.collect(self.group))
 
 
+def summarize(found: Sequence[str]) -> str:
+    """The first violations of each kind."""
+    by_kind: dict[str, list[str]] = {}
+    for violation in found:
+        by_kind.setdefault(violation.partition(":")[0], []).append(violation)
+    return "\n".join(f"{len(some)} times {kind}:\n  " + "\n  ".join(some[:VIOLATIONS_SHOWN]) for kind, some in by_kind.items())
+
+
 def check(group: str, history: History) -> None:
-    found = violations(history)
-    if found:
-        by_kind: dict[str, list[str]] = {}
-        for violation in found:
-            by_kind.setdefault(violation.partition(":")[0], []).append(violation)
-        lines = [f"{len(some)} times {kind}:\n  " + "\n  ".join(some[:VIOLATIONS_SHOWN]) for kind, some in by_kind.items()]
-        raise Broken(f"the history of the group {group} is invalid:\n" + "\n".join(lines))
+    if found := violations(history):
+        raise Broken(f"the history of the group {group} is invalid:\n{summarize(found)}")
     repeats = history.repeats_by_step()
     print(f"{group}: {len(history.acknowledged)} records acknowledged, {len(history.deliveries)} deliveries, {repeats.total()} repeats", flush=True)
