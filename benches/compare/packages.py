@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -31,6 +32,15 @@ def output(*command: str | Path, **environment: str) -> str:
 def version(text: str) -> str:
     found = re.search(r"\d+(\.\d+)*", text)
     return found[0] if found else "of an unknown version"
+
+
+def nats_server(folder: Path) -> Path:
+    """Builds the server, unless the directory has it."""
+    server = folder / "nats-server"
+    if not server.exists():
+        print("building NATS with Go", file=sys.stderr, flush=True)
+        output("go", "install", NATS_MODULE, GOBIN=str(folder), CGO_ENABLED="0")
+    return server
 
 
 class Packages:
@@ -71,10 +81,7 @@ class Packages:
         return version(next(jars.glob("kafka-clients-*")).name)
 
     def _nats(self) -> str:
-        if not self.nats.exists():
-            print("building NATS with Go", flush=True)
-            output("go", "install", NATS_MODULE, GOBIN=str(self.folder), CGO_ENABLED="0")
-        return version(output(self.nats, "--version"))
+        return version(output(nats_server(self.folder), "--version"))
 
     def _redis(self) -> str:
         if not self.redis.exists():

@@ -192,21 +192,31 @@ class Kafka(Servers):
 class Nats(Servers):
     protocol = "nats"
 
-    def __init__(self, folder: Path, count: int, packages: Packages, synced: bool) -> None:
+    def __init__(self, folder: Path, count: int, binary: Path, synced: bool) -> None:
         super().__init__(folder, count)
+        self.binary = binary
         addresses = [f"127.0.0.1:{port}" for port in free_ports(2 * count)]
-        peers, monitors = addresses[:count], addresses[count:]
+        peers, self.monitors = addresses[:count], addresses[count:]
         routes = ",".join(f'"nats://{peer}"' for peer in peers)
-        for port, peer, monitor in zip(self.ports, peers, monitors):
+        for port, peer, monitor in zip(self.ports, peers, self.monitors):
             settings = folder / f"{port}.conf"
             settings.write_text(
                 f'server_name: "{port}"\nlisten: "127.0.0.1:{port}"\nhttp: "{monitor}"\n'
                 f'jetstream {{ store_dir: "{folder}/{port}", sync_interval: "{"always" if synced else "2m"}" }}\n'
                 + (f'cluster {{ name: compare, listen: "{peer}", routes: [{routes}] }}\n' if count > 1 else "")
             )
-            self._spawn(packages.nats, "-c", settings)
+        self.spawn()
+        self.wait_until_ready()
+
+    def spawn(self) -> None:
+        """Starts the servers, or restarts them after all have exited."""
+        self.processes = []
+        for port in self.ports:
+            self._spawn(self.binary, "-c", self.folder / f"{port}.conf")
+
+    def wait_until_ready(self) -> None:
         without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        for monitor in monitors:
+        for monitor in self.monitors:
             self._wait_for(partial(without_proxy.open, f"http://{monitor}/healthz"))
 
 

@@ -121,7 +121,7 @@ class Lab:
             # One warm cluster serves the rows with and without TLS.
             return Kafka(directory, count, self.packages, tls=count > 1, sasl=count > 1 and row.place.is_cloud, jvm_flags=flags)
         if server.product == NATS.product:
-            return Nats(directory, count, self.packages, server.is_synced)
+            return Nats(directory, count, self.packages.nats, server.is_synced)
         return Redis(directory, self.packages, server.is_synced)
 
     def _recover(self, server: System) -> None:

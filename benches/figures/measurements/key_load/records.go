@@ -1,0 +1,54 @@
+// The record of each key, which follows from the key's number.
+package main
+
+import (
+	"bytes"
+	"log"
+	"math/rand/v2"
+	"strconv"
+)
+
+const (
+	keyPrefix  = "key-"
+	keyDigits  = 10
+	keyBytes   = len(keyPrefix) + keyDigits
+	valueBytes = 100
+	alphabet   = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+	padding    = "--------------------------"
+)
+
+func appendKey(buffer []byte, number int) []byte {
+	buffer = append(buffer, keyPrefix+"0000000000"...)
+	for position := len(buffer) - 1; number > 0; position, number = position-1, number/10 {
+		buffer[position] += byte(number % 10)
+	}
+	return buffer
+}
+
+// The key, 60 random characters and padding, which compress to about half.
+func appendValue(buffer []byte, number int) []byte {
+	buffer = appendKey(buffer, number)
+	var source rand.PCG
+	source.Seed(uint64(number), 0)
+	for range 6 {
+		bits := source.Uint64()
+		for range 10 {
+			buffer = append(buffer, alphabet[bits%64])
+			bits /= 64
+		}
+	}
+	return append(buffer, padding...)
+}
+
+// The number of the key that has this value. Exits if there is none.
+func verifiedNumber(value []byte) int {
+	if len(value) == valueBytes {
+		var expected [valueBytes]byte
+		number, err := strconv.Atoi(string(value[len(keyPrefix):keyBytes]))
+		if err == nil && bytes.Equal(value, appendValue(expected[:0], number)) {
+			return number
+		}
+	}
+	log.Fatalf("received a value that was not written: %q", value)
+	return 0
+}
