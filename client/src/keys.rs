@@ -49,7 +49,7 @@ impl Client {
     /// The latest committed record of a key; `None` if the key has no record, or if its latest one is a tombstone. It sees
     /// every write that was committed before the call.
     ///
-    /// The brokers scan the topic, so the time grows with its size. For frequent lookups, use a `Table`.
+    /// Unless the topic has `key.index=true`, the brokers scan it, so the time grows with its size.
     ///
     /// ```no_run
     /// # async fn run(client: caudal_client::Client) -> Result<(), caudal_client::Error> {
@@ -83,7 +83,7 @@ impl Client {
         };
         let response = self.call(methods::GET, request).await.map_err(|error| match error.kind() {
             ErrorKind::TimedOut => {
-                error.followed_by("if the topic is large, its scan needs a longer timeout")
+                error.followed_by("a large topic needs key.index=true, or a longer timeout")
             }
             _ => error,
         })?;

@@ -21,7 +21,7 @@ const EXAMPLES: &str = r"Examples:
   caudal get orders 17 --decode
 
 The exit code is 6 if a key has no record, or if its latest record is a tombstone; the other keys are still printed.
-The brokers scan the topic, so a large one may need a longer --timeout. `caudal consume --help` lists the formats.";
+The brokers scan a topic without key.index=true, so a large one may need a longer --timeout. `caudal consume --help` lists the formats.";
 
 /// Print the latest committed record of each key
 #[derive(Debug, clap::Args)]
