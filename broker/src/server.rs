@@ -7,6 +7,7 @@
 //! ```
 
 mod begin;
+mod drain;
 mod floor;
 mod formation;
 mod http_server;
@@ -31,7 +32,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use uuid::Uuid;
 
@@ -43,7 +43,6 @@ pub use crate::api::webhooks::Webhooks;
 use crate::config::Config;
 use crate::config::sizing::Sizing;
 use crate::ids::{PartitionId, TopicId};
-use crate::limits::DRAIN_MS;
 use crate::log::{Fatal, Folder, FolderError, Fs, Home, journal, meta};
 use crate::node::Identity;
 use crate::runtime::clock::Clock;
@@ -498,7 +497,7 @@ impl Broker {
                 () = self.indexer().run() => {}
                 () = clock_watch::watch(self.clock, Arc::clone(&self.views)) => {}
                 () = memory::watch() => {}
-                () = self.drain_after(shutdown) => {}
+                () = self.drain_after(shutdown, control) => {}
                 () = self.life.reached(Phase::Stopping) => {}
             }
         }
@@ -508,10 +507,9 @@ impl Broker {
         outcome
     }
 
-    /// Lets `Consume` streams commit and leave first. Meanwhile the broker serves everything else, so they delay nobody.
-    async fn drain_after(&self, shutdown: impl Future<Output = ()>) {
+    async fn drain_after(&self, shutdown: impl Future<Output = ()>, shards: &Handle) {
         shutdown.await;
-        let _ = tokio::time::timeout(Duration::from_millis(DRAIN_MS), self.life.drain()).await;
+        drain::run(&self.life, &self.views, shards).await;
     }
 
     /// How the broker has ended, once its threads have.
@@ -546,6 +544,7 @@ impl Broker {
             views: Arc::clone(&self.views),
             mailboxes: Arc::clone(&self.mailboxes),
             disk_budget: Arc::clone(&self.meters.disk_budget),
+            readers: self.readers.clone(),
             life: Arc::clone(&self.life),
             clock: self.clock,
             fs: Arc::clone(&self.fs),

@@ -172,6 +172,16 @@ impl Error {
         self.0.retriable && self.0.kind != ErrorKind::UnknownOutcome
     }
 
+    /// Whether a conditional write was rejected because its key has changed. The kind is [`ErrorKind::Invalid`].
+    pub fn is_conflict(&self) -> bool {
+        self.0.reason == Some(Reason::VersionConflict)
+    }
+
+    /// After a [conflict](Error::is_conflict), the key's version; `None` if the key has no record.
+    pub fn current_version(&self) -> Option<&str> {
+        self.0.metadata.get("version").map(String::as_str).filter(|it| self.is_conflict() && !it.is_empty())
+    }
+
     /// How long to wait before another attempt, if the broker has said so.
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
@@ -197,6 +207,8 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::BatchInflatesTooLarge
         | Reason::KeyRequired
         | Reason::MisplacedKey
+        | Reason::VersionConflict
+        | Reason::IdReused
         | Reason::SchemaViolation
         | Reason::InvalidTransactionalId
         | Reason::InvalidTransactionTimeout
@@ -226,6 +238,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::UnsupportedCodec
         | Reason::TransactionsUnsupported
         | Reason::SecurityDisabled
+        | Reason::CannotCheck
         | Reason::OldBroker => ErrorKind::Unsupported,
         Reason::UnknownTopic
         | Reason::UnknownTopicId

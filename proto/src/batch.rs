@@ -56,7 +56,7 @@ mod frames;
 mod snappy;
 
 pub use builder::{Builder, Producer, gap};
-pub use change::{date, recompress};
+pub use change::{date, mark_ids, recompress};
 pub use check::{check, check_and_correct, check_inflated, inflates_within, stamp};
 pub use codec::{Codec, UnknownCodecName};
 pub use error::{Error, Lie};

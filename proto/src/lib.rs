@@ -9,6 +9,7 @@
 //! * [`delay`]: the headers and names of delayed delivery.
 //! * [`name`]: checked names of topics and groups.
 //! * [`partitioner`]: the partition of a key.
+//! * [`record_id`]: the headers by which a retry is recognized.
 //! * [`redrive`]: how dead letters return to their topics.
 //! * [`scram`]: how a user proves its password; [`secret`]: text that is never printed.
 
@@ -52,6 +53,7 @@ pub mod duration;
 pub mod name;
 pub mod partitioner;
 pub mod queue;
+pub mod record_id;
 pub mod redrive;
 pub mod rpc;
 pub mod scram;

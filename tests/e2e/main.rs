@@ -28,6 +28,7 @@ mod http;
 mod http_records;
 mod idempotence;
 mod identity;
+mod ids;
 mod import;
 mod journal;
 mod kafka;

@@ -45,6 +45,7 @@ async fn plain_records_come_back_as_they_were() {
         },
         Record { key: Some("".into()), value: None, timestamp_ms: Some(2), ..Default::default() },
         Record {
+            id: None,
             key: None,
             value: Some("".into()),
             headers: vec![header("a", Some(b"1")), header("a", None), header("", Some(b""))],

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::log::{Fs, OpenMode, Reader, paths};
-use caudal_broker_keys::{KeyIndex, Memory, Order, Pass, Placement, Query, Settings, Step};
+use caudal_broker_keys::{KeyIndex, Memory, Order, Pass, Placement, Query, Settings, Step, Subject};
 use caudal_harness::lying_fs::{Crash, LyingFs, ROOT};
 use caudal_proto::partitioner::Partitioner;
 
@@ -31,6 +31,7 @@ struct Machine {
 }
 
 pub(crate) struct KeyIndexes {
+    subject: Subject,
     rng: Rng,
     machines: BTreeMap<usize, Machine>,
     /// Earlier files of any host and partition.
@@ -45,16 +46,20 @@ impl KeyIndexes {
             scenario.workload,
             WorkloadKind::Compaction | WorkloadKind::Transactions | WorkloadKind::Import
         );
-        (has_keys && rng.once_in(3)).then(|| KeyIndexes {
-            rng,
-            machines: BTreeMap::new(),
-            copies: Vec::new(),
-        })
+        (has_keys && rng.once_in(3)).then(|| KeyIndexes::of(Subject::Keys, rng))
+    }
+
+    pub(crate) fn of(subject: Subject, rng: Rng) -> KeyIndexes {
+        KeyIndexes { subject, rng, machines: BTreeMap::new(), copies: Vec::new() }
     }
 
     /// Some work on the indexes of one host.
     pub(crate) fn step(&mut self, world: &mut World, at: usize) {
         let id = if world.heavy { record_partitions()[0] } else { self.rng.pick(&record_partitions()) };
+        self.step_in(world, at, id);
+    }
+
+    pub(crate) fn step_in(&mut self, world: &mut World, at: usize, id: PartitionId) {
         let host = &world.hosts[at];
         let view =
             host.broker.as_ref().filter(|_| !host.paused && !host.planned).and_then(|it| it.views.get(&id));
@@ -75,7 +80,7 @@ impl KeyIndexes {
                     world.wrong.push(format!("the index of {id} on broker {at} cannot be written: {error}"));
                 }
             }
-            12..16 => {
+            12..16 if self.subject == Subject::Keys => {
                 let offsets = reader.log_start().0..last_stable.0;
                 let checked = check(index, &reader, offsets, &mut self.rng, world);
                 world
@@ -88,6 +93,12 @@ impl KeyIndexes {
             }
             _ => {}
         }
+    }
+
+    /// The index of a replica, on a host whose broker has been started `lives` times.
+    pub(crate) fn index(&mut self, at: usize, lives: u64, id: PartitionId, reader: &Reader) -> &KeyIndex {
+        self.open(at, lives, id, reader);
+        &self.machines[&at].indexes[&id]
     }
 
     fn open(&mut self, at: usize, lives: u64, id: PartitionId, reader: &Reader) {
@@ -113,7 +124,11 @@ impl KeyIndexes {
             let settings = Settings {
                 fs: Arc::clone(&machine.fs) as Arc<dyn Fs>,
                 directory: directory(id),
-                placement,
+                subject: self.subject,
+                placement: Some(placement).filter(|_| self.subject == Subject::Keys),
+                first_offset: Arc::default(),
+                remote: None,
+                filter_memory: Memory::new(rng.pick(&[0, 1 << 20])),
                 secret: [rng.below(2) as u8; 16],
                 memory: Arc::clone(&machine.memory),
                 file_entries_min: rng.pick(&[1, 10, 300]),

@@ -18,6 +18,7 @@ pub mod group_admin;
 pub mod hostile;
 pub mod http;
 pub mod http2;
+pub mod ids;
 pub mod import;
 pub mod jobs;
 pub mod journal;

@@ -41,8 +41,9 @@ pub fn reading(window: u32) -> ConsumeOpen {
 
 impl Grpc {
     pub async fn publish(&self, topic: &str, records: Vec<v1::Record>) -> Result<Vec<(i32, i64)>, Status> {
-        let response: v1::PublishResponse =
-            self.ask("Publish", v1::PublishRequest { topic: topic.into(), records }).await?;
+        let response: v1::PublishResponse = self
+            .ask("Publish", v1::PublishRequest { topic: topic.into(), records, conditional: None })
+            .await?;
         Ok(response.positions.iter().map(|position| (position.partition, position.offset)).collect())
     }
 

@@ -34,6 +34,8 @@ mod guides;
 mod hostile;
 mod http;
 mod identity;
+mod ids;
+mod ids_shutdown;
 mod import;
 mod journal;
 mod kafka;

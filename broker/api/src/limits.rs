@@ -527,3 +527,24 @@ pub const READ_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The pause between two checks of whether a committed transaction has its markers, which usually take one commit.
 pub const COMMIT_POLL_MS: u64 = 2;
+
+/// What a leader scans for the ids of one batch where its index lacks them. Beyond that, the write waits for the index.
+pub const ID_SCAN_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// How long a leader repeats the lookups for a guarded batch before its sender must try again.
+pub const GUARDED_WAIT_MS: u64 = 2_000;
+
+/// The pause while such a batch waits for an index, a transaction or the first id of its topic.
+pub const GUARDED_PAUSE_MS: u64 = 10;
+
+/// For how long after a conditional write the keys of all batches of its partition are hashed.
+pub const CONDITIONS_MS: u64 = 60_000;
+
+/// How far before a topic's first id its window begins, because the brokers' clocks differ.
+pub const FIRST_ID_MARGIN_MS: i64 = 5_000;
+
+/// Records of this size are copied into batches in one step,
+pub const SPLIT_STEP_BYTES: usize = 128 * 1024;
+
+/// and each counts this much in addition.
+pub const SPLIT_RECORD_BYTES: usize = 64;

@@ -216,6 +216,26 @@ pub enum Refusal {
         placement_advice(*partitioner)
     )]
     MisplacedKey { topic: String, record: u32, partition: i32, key_partition: i32, partitioner: Partitioner },
+    /// `version` is the key's; empty if it has no record.
+    #[error(
+        "nothing was written to topic {topic}, because the key {}: read it again",
+        describe_version(version)
+    )]
+    VersionConflict { topic: String, version: String },
+    /// The id and the key are those of a record with another value.
+    #[error(
+        "topic {topic} has a record with the id {id:?} and this key, but with another value: give each record its own id"
+    )]
+    IdReused { topic: String, id: String },
+    /// `what` is a part of the write, and `why` says how to make it possible.
+    #[error("topic {topic} cannot check {what}: {why}")]
+    CannotCheck { topic: String, what: &'static str, why: String },
+    /// The version of a conditional write's key depends on the outcome of a transaction.
+    #[error("the key has a record in an open transaction; try again when that has ended")]
+    KeyInTransaction,
+    /// The lookup for a guarded batch must be repeated once `offset` is committed.
+    #[error("a record up to offset {offset} may have the same key or id; try again")]
+    Overtaken { offset: Offset },
     /// `further` has later invalid records; it may be incomplete.
     #[error("topic {topic} stored nothing of the batch, because record {} has an {first}", .first.record)]
     SchemaViolation { topic: String, first: Box<Violation>, further: Vec<Violation> },
@@ -484,6 +504,10 @@ pub enum Refusal {
         /// What failed.
         why: String,
     },
+}
+
+fn describe_version(version: &str) -> String {
+    if version.is_empty() { "has no record".to_owned() } else { format!("has version {version}") }
 }
 
 /// How to make a producer agree with a topic that has this partitioner.

@@ -36,7 +36,7 @@ impl Share {
     const PEER_BACKLOG: Share = Share(2);
     const CATCH_UP: Share = Share(1);
     const KEY_MAPS: Share = Share(2);
-    /// The entries of key indexes that are not in files yet.
+    /// The entries of key indexes that are not in files yet, and the filters of those that are.
     pub const KEY_INDEXES: Share = Share(1);
     const UPLOADS: Share = Share(2);
     pub const REMOTE_CACHE: Share = Share(4);

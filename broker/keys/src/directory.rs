@@ -27,10 +27,10 @@ impl Directory {
         let numbers = names.iter().filter_map(|name| name.strip_suffix(SUFFIX)?.parse::<u32>().ok());
         let last_number = numbers.max().map_or(0, u64::from);
 
-        let placement = settings.placement.to_text();
+        let description = settings.description();
         let readable = names.iter().filter_map(|name| Run::open(fs, path.join(name)).ok());
         let usable: Vec<_> =
-            readable.filter(|run| run.summary.placement == placement).map(Arc::new).collect();
+            readable.filter(|run| run.summary.description == description).map(Arc::new).collect();
 
         // After a crash, the inputs of a merge may exist beside its result.
         let longest = |fits: &dyn Fn(&Run) -> bool| {

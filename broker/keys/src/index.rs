@@ -1,11 +1,13 @@
 //! The index of one replica, and the steps that keep it current.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_fs::Fs;
-use caudal_broker_log::{OffsetRange, Reader};
+use caudal_broker_log::{OffsetRange, ReadBatches, ReadError, Reader};
 use caudal_proto::batch::INFLATE_BYTES_MAX;
 use parking_lot::Mutex;
 
@@ -14,9 +16,14 @@ use crate::directory::Directory;
 use crate::indexing::is_readable;
 use crate::limits::{CATCH_UP_OFFSETS_MAX, SEARCH_INFLATE_BYTES_MAX};
 use crate::memory::Memory;
+use crate::run::Run;
 use crate::runs::{Runs, Snapshot};
 use crate::search::{self, Query, Step};
+use crate::subject::Subject;
 use crate::summary::{Hole, Placement};
+
+/// Reads committed batches that only the remote store has, if they are downloaded.
+pub type RemoteRead = dyn Fn(&Reader, Range<Offset>) -> Result<ReadBatches, ReadError> + Send + Sync;
 
 /// Where and how an index is kept.
 #[derive(Clone)]
@@ -25,16 +32,36 @@ pub struct Settings {
     pub fs: Arc<dyn Fs>,
     /// It belongs to this index alone, and is created with the first file.
     pub directory: PathBuf,
-    /// Records with other keys are indexed too, and reported in the [`Status`].
-    pub placement: Placement,
+    /// See [`Subject`].
+    pub subject: Subject,
+    /// Records with other keys are indexed too, and reported in the [`Status`]. `None` allows any key.
+    pub placement: Option<Placement>,
+    /// Earlier offsets are not indexed. It may change at any time.
+    pub first_offset: Arc<AtomicI64>,
+    /// For a tiered log.
+    pub remote: Option<Arc<RemoteRead>>,
     /// Random. An index that has files keeps theirs.
     pub secret: [u8; 16],
-    /// Shared by all indexes.
+    /// For the runs in memory; shared by all indexes.
     pub memory: Arc<Memory>,
+    /// The same for filters.
+    pub filter_memory: Arc<Memory>,
     /// See [`limits::FILE_ENTRIES_MIN`](crate::limits::FILE_ENTRIES_MIN).
     pub file_entries_min: u64,
     /// See [`limits::REBUILD_SLACK_BYTES`](crate::limits::REBUILD_SLACK_BYTES).
     pub rebuild_slack_bytes: u64,
+}
+
+impl Settings {
+    /// The first offset that the index needs.
+    pub(crate) fn start(&self, reader: &Reader) -> i64 {
+        reader.log_start().0.max(self.first_offset.load(Ordering::Relaxed))
+    }
+
+    /// Files with another description are of no use.
+    pub(crate) fn description(&self) -> String {
+        format!("{:?} {}", self.subject, self.placement.map(Placement::to_text).unwrap_or_default())
+    }
 }
 
 /// The circumstances of one step of [`KeyIndex::advance`].
@@ -97,7 +124,7 @@ fn committed_end(reader: &Reader, last_stable: Offset) -> i64 {
 impl KeyIndex {
     /// Reads the headers of the files. Those that are of no use are removed by the first [`KeyIndex::advance`].
     pub fn open(mut settings: Settings, reader: &Reader) -> KeyIndex {
-        let log_start = reader.log_start().0;
+        let log_start = settings.start(reader);
         let (directory, mut runs) = Directory::open(&settings, log_start);
         match runs.first().and_then(|run| run.summary.secret[..].try_into().ok()) {
             Some(secret) => settings.secret = secret,
@@ -128,17 +155,17 @@ impl KeyIndex {
 
     fn advance_both(&self, upkeep: &mut Upkeep, pass: Pass<'_>) -> Result<bool, Error> {
         let has_more = self.advance_runs(&self.runs, &mut upkeep.directory, pass)?;
-        let Some(current) = self.runs.known(pass.reader) else { return Ok(has_more) };
+        let Some(current) = self.runs.known(pass.reader, &self.settings) else { return Ok(has_more) };
         if upkeep.successor.is_none() && self.is_outdated(&current, pass) {
-            upkeep.successor = Some(Runs::new(Vec::new(), pass.reader.log_start().0));
+            upkeep.successor = Some(Runs::new(Vec::new(), self.settings.start(pass.reader)));
         }
         let Some(successor) = &upkeep.successor else { return Ok(has_more) };
 
         let successor_has_more = self.advance_runs(successor, &mut upkeep.directory, pass)?;
         let target = current.end.min(committed_end(pass.reader, pass.last_stable));
-        if successor.known(pass.reader).is_some_and(|snapshot| snapshot.end >= target) {
+        if successor.known(pass.reader, &self.settings).is_some_and(|snapshot| snapshot.end >= target) {
             // The old files are removed next.
-            successor.write(&self.settings, &mut upkeep.directory, pass.pace)?;
+            successor.write(&self.settings, &mut upkeep.directory, pass)?;
             upkeep.successor.take().into_iter().for_each(|successor| self.runs.replace(successor));
         }
         Ok(has_more || successor_has_more)
@@ -146,21 +173,25 @@ impl KeyIndex {
 
     fn advance_runs(&self, runs: &Runs, directory: &mut Directory, pass: Pass<'_>) -> Result<bool, Error> {
         let stable = committed_end(pass.reader, pass.last_stable);
-        let Some(before) = runs.verified(pass.reader, stable) else { return Ok(false) };
+        let Some(before) = runs.verified((pass.reader, stable), &self.settings) else { return Ok(false) };
         let extended = runs.extend(&before, (pass.reader, stable), &self.settings, INFLATE_BYTES_MAX);
 
         let after = runs.unverified();
         let entries: u64 = after.in_memory().iter().map(|run| run.summary.entries).sum();
         let is_due = pass.is_checkpoint || self.settings.memory.is_scarce();
         if entries >= self.settings.file_entries_min || (is_due && !after.in_memory().is_empty()) {
-            runs.write(&self.settings, directory, pass.pace)?;
+            runs.write(&self.settings, directory, pass)?;
         }
-        Ok(extended? && after.end < stable)
+
+        // While records are left, the newest files are soon merged again.
+        let has_more = extended? && after.end < stable;
+        let build_filter = |run: &Arc<Run>| run.build_filter(&self.settings.filter_memory);
+        Ok(has_more || runs.unverified().runs.iter().rev().any(build_filter))
     }
 
     /// Whether compaction or retention has removed most of the indexed records, or a hole can be filled.
     fn is_outdated(&self, snapshot: &Snapshot, pass: Pass<'_>) -> bool {
-        let log_start = pass.reader.log_start().0;
+        let log_start = self.settings.start(pass.reader);
         let indexed_bytes: u64 = snapshot.runs.iter().map(|run| run.summary.log_bytes).sum();
         let is_filled = |hole: &Hole| hole.start >= log_start && is_readable(pass.reader, hole);
 
@@ -173,10 +204,15 @@ impl KeyIndex {
                 || misplaced.is_some_and(is_cleaned))
     }
 
+    /// The first offset that searches need to consider.
+    pub fn first_offset(&self, reader: &Reader) -> Offset {
+        Offset(self.settings.start(reader))
+    }
+
     /// Makes one step of a search. It may wait for the disk.
     pub fn search(&self, reader: &Reader, last_stable: Offset, query: &Query) -> Step {
         let stable = committed_end(reader, last_stable);
-        let mut snapshot = self.runs.verified(reader, stable);
+        let mut snapshot = self.runs.verified((reader, stable), &self.settings);
 
         // Otherwise every search would scan the newest records again. If this fails, the caller's scan reports why.
         if let Some(before) = &snapshot
@@ -185,11 +221,11 @@ impl KeyIndex {
             && let Ok(true) =
                 self.runs.extend(before, (reader, stable), &self.settings, SEARCH_INFLATE_BYTES_MAX)
         {
-            snapshot = self.runs.known(reader);
+            snapshot = self.runs.known(reader, &self.settings);
         }
 
         match snapshot {
-            Some(snapshot) => search::step(&snapshot, &self.settings.secret, (reader, stable), query),
+            Some(snapshot) => search::step(&snapshot, &self.settings, (reader, stable), query),
             None => Step::Unindexed(query.offsets.clone()),
         }
     }
@@ -209,7 +245,7 @@ impl KeyIndex {
         let target = self.note_epoch(reader, epoch);
         let stuck = self.progress.lock().stuck.clone();
         let log_start = reader.log_start();
-        let Some(snapshot) = self.runs.known(reader) else {
+        let Some(snapshot) = self.runs.known(reader, &self.settings) else {
             return Status { indexed_to: log_start, stuck, ..Status::default() };
         };
         let unaccepted = |hole: &Hole| {

@@ -3,13 +3,15 @@
 use std::ops::Range;
 
 use caudal_broker_base::ids::Offset;
-use caudal_broker_log::{ReadError, Reader, StoredBatch};
-use caudal_proto::batch::{self, INFLATE_BYTES_MAX, Indexed};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{OffsetRange, ReadError, Reader, Scanned, StoredBatch};
+use caudal_proto::batch::{self, Header, INFLATE_BYTES_MAX, Indexed};
 
 use crate::entry::{Entry, hash};
 use crate::index::Settings;
 use crate::limits::STEP_BYTES;
 use crate::run::Run;
+use crate::subject::Subject;
 use crate::summary::{Boundary, Hole, Summary};
 
 /// One step of indexing.
@@ -29,7 +31,7 @@ impl<'a> Indexing<'a> {
     pub(crate) fn after(settings: &'a Settings, start: Boundary, inflate_max: usize) -> Indexing<'a> {
         let summary = Summary {
             secret: settings.secret.to_vec(),
-            placement: settings.placement.to_text(),
+            description: settings.description(),
             start,
             end: start,
             ..Summary::default()
@@ -83,20 +85,34 @@ impl<'a> Indexing<'a> {
         self.summary.holes.iter().find(|hole| hole.start >= self.summary.end.offset)
     }
 
+    fn scan(&self, reader: &Reader, offsets: Range<Offset>) -> Result<Scanned, ReadError> {
+        let read = match (reader.scan(offsets.start, offsets.end, STEP_BYTES), &self.settings.remote) {
+            (Err(ReadError::Remote { .. }), Some(remote)) => remote(reader, offsets)?,
+            (local, _) => return local,
+        };
+
+        // A boundary in the remote store is never compared, so it needs no time.
+        let stored =
+            |bytes: bytes::Bytes| Ok(StoredBatch { append_time: 0, header: Header::parse(&bytes)?, bytes });
+        let batches = read.batches.into_iter().map(stored).collect::<Result<_, batch::Error>>();
+        Ok(Scanned {
+            batches: batches.map_err(std::io::Error::other)?,
+            next: read.next_offset,
+            bytes: read.bytes,
+        })
+    }
+
     /// Returns whether the step may read on.
     fn read_once(&mut self, reader: &Reader, end: i64) -> Result<bool, ReadError> {
-        let scanned = match reader.scan(Offset(self.position), Offset(end), STEP_BYTES) {
+        let scanned = match self.scan(reader, Offset(self.position)..Offset(end)) {
             Ok(scanned) => scanned,
-            // Any other damage is being repaired, and is worth waiting for.
-            Err(error @ ReadError::Damaged { first, last }) => {
-                let lost = reader.lost_at(first).ok_or(error)?;
-                let hole =
-                    Hole { start: first.0.max(self.position), end: end.min(last.min(lost.last).0 + 1) };
+            Err(error) => {
+                let lost = lost_offsets(reader, &error).ok_or(error)?;
+                let hole = Hole { start: lost.first.0.max(self.position), end: end.min(lost.last.0 + 1) };
                 self.position = hole.end.max(self.position);
                 self.summary.holes.push(hole);
                 return Ok(true);
             }
-            Err(error) => return Err(error),
         };
 
         for batch in &scanned.batches {
@@ -113,8 +129,14 @@ impl<'a> Indexing<'a> {
     /// Returns `false` if the batch is too large for this step.
     fn add(&mut self, batch: &StoredBatch) -> bool {
         let end = Boundary::after(batch);
-        match Indexed::new(&batch.bytes, self.inflate_max) {
-            Ok(records) => self.add_records(&records),
+        let subject = self.settings.subject;
+        match subject
+            .may_be_in(&batch.header)
+            .then(|| Indexed::new(&batch.bytes, self.inflate_max))
+            .transpose()
+        {
+            Ok(Some(records)) => self.add_records(&records),
+            Ok(None) => self.read_bytes += batch.bytes.len(),
             Err(batch::Error::InflatesTooLarge { .. }) if self.inflate_max < INFLATE_BYTES_MAX => {
                 return false;
             }
@@ -124,7 +146,8 @@ impl<'a> Indexing<'a> {
             }
         }
 
-        self.summary.log_bytes += batch.bytes.len() as u64;
+        // The entries of ids expire with their window, and need no rebuild.
+        self.summary.log_bytes += if subject == Subject::Keys { batch.bytes.len() as u64 } else { 0 };
         self.summary.end = end;
         self.position = end.offset;
         true
@@ -132,13 +155,30 @@ impl<'a> Indexing<'a> {
 
     fn add_records(&mut self, records: &Indexed) {
         self.read_bytes += records.bytes();
+        let mut buffer = Vec::new();
         for record in records.records(self.position) {
-            let Some(key) = record.key else { continue };
+            let Some(key) = self.settings.subject.of(&record, &mut buffer) else { continue };
             self.entries.push(Entry::new(hash(&self.settings.secret, key), record.offset));
-            if !self.settings.placement.includes(key) {
+            if self.settings.placement.is_some_and(|placement| !placement.includes(key)) {
                 self.summary.misplaced_offset = Some(record.offset);
             }
         }
+    }
+}
+
+/// The offsets that a read has failed at for good. Any other damage is being repaired, and is worth waiting for.
+fn lost_offsets(reader: &Reader, error: &ReadError) -> Option<OffsetRange> {
+    match error {
+        ReadError::Damaged { first, last } => {
+            Some(OffsetRange { first: *first, last: reader.lost_at(*first)?.last.min(*last) })
+        }
+        ReadError::Bucket(refusal) => match **refusal {
+            Refusal::DataDamaged { first, last } | Refusal::LossAccepted { first, last } => {
+                Some(OffsetRange { first, last })
+            }
+            _ => None,
+        },
+        _ => None,
     }
 }
 

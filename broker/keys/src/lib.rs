@@ -1,4 +1,4 @@
-//! The key index of one replica: which offsets of its log may hold a key (ADR 103).
+//! The key index of one replica: which offsets of its log may hold a key, or an id (ADR 103).
 //!
 //! The index is a sequence of *runs*. Each covers a range of committed offsets, and has a sorted entry for every record with a key.
 //! The newest runs are in memory, and the others in immutable files. No function here reads a clock, spawns or waits for a lock
@@ -11,6 +11,7 @@
 
 mod directory;
 mod entry;
+mod filter;
 mod index;
 mod indexing;
 pub mod limits;
@@ -18,12 +19,14 @@ mod memory;
 mod run;
 mod runs;
 mod search;
+mod subject;
 mod summary;
 mod table;
 
-pub use index::{KeyIndex, Pass, Settings, Status};
+pub use index::{KeyIndex, Pass, RemoteRead, Settings, Status};
 pub use memory::Memory;
 pub use search::{Order, Query, Step};
+pub use subject::Subject;
 pub use summary::Placement;
 
 /// Why an index cannot advance. Searches stay correct meanwhile.

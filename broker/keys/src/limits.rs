@@ -32,3 +32,9 @@ pub(crate) const SEARCH_READ_BYTES: usize = 8 << 20;
 
 /// What a search counts for each entry that it follows, even if the record is gone.
 pub(crate) const SEARCH_ENTRY_BYTES: usize = 1024;
+
+/// The size of a file's filter. With [`FILTER_HASHES`], about one lookup in 100 reads the file in vain.
+pub(crate) const FILTER_BITS_PER_ENTRY: usize = 11;
+
+/// Each costs a cache miss when an entry is added.
+pub(crate) const FILTER_HASHES: u32 = 4;

@@ -1,9 +1,9 @@
-//! Counts the memory of the runs that are not in files, for all indexes of a broker.
+//! Counts memory that all indexes of a broker share: that of the runs which are not in files, or that of the filters.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The memory that indexes share. They write files when half of it is used, and stop indexing when all of it is.
+/// A budget. Indexes write files when half of the one for runs is used, and stop indexing when all of it is.
 pub struct Memory {
     used_bytes: AtomicUsize,
     bytes_max: usize,
@@ -27,6 +27,10 @@ impl Memory {
 
     pub(crate) fn is_full(&self) -> bool {
         self.used_bytes.load(Ordering::Relaxed) >= self.bytes_max
+    }
+
+    pub(crate) fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        (self.used_bytes.load(Ordering::Relaxed) + bytes <= self.bytes_max).then(|| self.reserve(bytes))
     }
 
     pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Reservation {

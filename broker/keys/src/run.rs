@@ -2,13 +2,14 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use caudal_broker_fs::{Cached, Fs, OpenMode};
 use parking_lot::Mutex;
 
 use crate::entry::{Entry, Neighbours};
+use crate::filter::Filter;
 use crate::memory::{Memory, Reservation};
 use crate::summary::Summary;
 use crate::table::{Layout, Table, TableWriter};
@@ -31,6 +32,8 @@ struct RunFile {
     layout: Layout,
     /// The file cache may have closed it.
     table: Mutex<Option<Cached<Table>>>,
+    /// Absent until it is built, and while there is no memory for it.
+    filter: OnceLock<Filter>,
 }
 
 impl RunFile {
@@ -57,7 +60,8 @@ impl Run {
     }
 
     fn in_file(summary: Summary, fs: &Arc<dyn Fs>, path: PathBuf, layout: Layout) -> Run {
-        let file = RunFile { fs: Arc::clone(fs), path, layout, table: Mutex::new(None) };
+        let file =
+            RunFile { fs: Arc::clone(fs), path, layout, table: Mutex::new(None), filter: OnceLock::new() };
         Run { summary, entries: Entries::InFile(file), is_damaged: AtomicBool::new(false) }
     }
 
@@ -83,6 +87,31 @@ impl Run {
     fn read<T>(&self, file: &RunFile, read: impl FnOnce(&Table) -> io::Result<T>) -> Option<T> {
         let result = file.table().and_then(|table| read(&table));
         result.inspect_err(|_| self.is_damaged.store(true, Ordering::Relaxed)).ok()
+    }
+
+    /// Builds the filter of a file that has none, if there is memory for it. Returns whether it has tried.
+    pub(crate) fn build_filter(&self, memory: &Arc<Memory>) -> bool {
+        let Entries::InFile(file) = &self.entries else { return false };
+        if file.filter.get().is_some() {
+            return false;
+        }
+        let Some(mut filter) = Filter::new(self.summary.entries, memory) else { return false };
+
+        for number in 0.. {
+            let Some(part) = self.part(number) else { return true };
+            if part.is_empty() {
+                break;
+            }
+            part.iter().for_each(|entry| filter.insert(entry.hash()));
+        }
+        file.filter.get_or_init(|| filter);
+        true
+    }
+
+    /// `false` if the run certainly has no entry with this hash.
+    pub(crate) fn may_contain(&self, hash: u64) -> bool {
+        let Entries::InFile(file) = &self.entries else { return true };
+        file.filter.get().is_none_or(|filter| filter.may_contain(hash))
     }
 
     /// `None` if the run is damaged.

@@ -8,7 +8,7 @@ use caudal_broker_log::{ReadError, Reader, Revision};
 use parking_lot::Mutex;
 
 use crate::directory::Directory;
-use crate::index::Settings;
+use crate::index::{Pass, Settings};
 use crate::indexing::Indexing;
 use crate::limits::{FILE_ENTRIES_MAX, QUICK_MERGE_ENTRIES_MAX};
 use crate::run::Run;
@@ -88,6 +88,8 @@ fn has_boundary(reader: &Reader, boundary: Boundary, stable: i64) -> Option<bool
     match reader.scan(Offset(boundary.offset - 1), Offset(boundary.offset), 1) {
         Ok(scanned) => Some(scanned.batches.first().map(Boundary::after) == Some(boundary)),
         Err(ReadError::Io(_)) => None,
+        // Uploaded records never change.
+        Err(ReadError::Remote { .. }) => Some(true),
         Err(_) => Some(false),
     }
 }
@@ -114,9 +116,9 @@ impl Runs {
     }
 
     /// The runs, if they are known to describe this log. It does no I/O.
-    pub(crate) fn known(&self, reader: &Reader) -> Option<Arc<Snapshot>> {
+    pub(crate) fn known(&self, reader: &Reader, settings: &Settings) -> Option<Arc<Snapshot>> {
         let mut state = self.0.lock();
-        let log_start = reader.log_start().0;
+        let log_start = settings.start(reader);
         if !state.snapshot.is_aligned(log_start) {
             Arc::make_mut(&mut state.snapshot).align(log_start);
         }
@@ -124,8 +126,12 @@ impl Runs {
     }
 
     /// As [`Runs::known`], but first compares the runs with a log that was opened again or truncated.
-    pub(crate) fn verified(&self, reader: &Reader, stable: i64) -> Option<Arc<Snapshot>> {
-        self.known(reader).or_else(|| {
+    pub(crate) fn verified(
+        &self,
+        (reader, stable): (&Reader, i64),
+        settings: &Settings,
+    ) -> Option<Arc<Snapshot>> {
+        self.known(reader, settings).or_else(|| {
             let before = self.unverified();
             let verified = Snapshot::clone(&before).verified(reader, stable)?;
 
@@ -134,7 +140,7 @@ impl Runs {
                 state.snapshot = Arc::new(verified);
             }
             drop(state);
-            self.known(reader)
+            self.known(reader, settings)
         })
     }
 
@@ -179,16 +185,16 @@ impl Runs {
         &self,
         settings: &Settings,
         directory: &mut Directory,
-        pace: &dyn Fn(u64) -> bool,
+        pass: Pass<'_>,
     ) -> io::Result<()> {
         let mut state = self.0.lock();
         let snapshot = Arc::clone(&state.snapshot);
         state.frozen_to = snapshot.last_boundary().offset;
         drop(state);
 
-        let inputs = merge_inputs(&snapshot);
+        let inputs = merge_inputs(&snapshot, settings.start(pass.reader));
         let Some(first) = inputs.first() else { return Ok(()) };
-        let Some(merged) = Run::merge(inputs, &settings.fs, directory.next_path()?, pace)? else {
+        let Some(merged) = Run::merge(inputs, &settings.fs, directory.next_path()?, pass.pace)? else {
             return Ok(());
         };
 
@@ -211,14 +217,19 @@ impl Runs {
 
 /// The runs in memory, and the files from the oldest one on that has at most half as many entries as everything after it. So the
 /// number of files, and of the times that an entry is written, grows with the logarithm of the entries.
-fn merge_inputs(snapshot: &Snapshot) -> &[Arc<Run>] {
+///
+/// A file that has begun to expire is left alone, so that it goes.
+fn merge_inputs(snapshot: &Snapshot, start: i64) -> &[Arc<Run>] {
     // Even a file without entries costs a lookup.
     let weight = |run: &Arc<Run>| run.summary.entries + 1;
     let file_count = snapshot.runs.len() - snapshot.in_memory().len();
     let mut newer: u64 = snapshot.in_memory().iter().map(weight).sum();
     let mut first = file_count;
     for (at, run) in snapshot.runs[..file_count].iter().enumerate().rev() {
-        if 2 * weight(run) <= newer && weight(run) + newer <= FILE_ENTRIES_MAX {
+        if 2 * weight(run) <= newer
+            && weight(run) + newer <= FILE_ENTRIES_MAX
+            && run.summary.start.offset >= start
+        {
             first = at;
         }
         newer += weight(run);

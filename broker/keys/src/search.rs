@@ -10,9 +10,11 @@ use caudal_broker_log::Reader;
 use caudal_proto::batch::{HEADER_BYTES, Indexed};
 
 use crate::entry::{Entry, hash};
+use crate::index::Settings;
 use crate::limits::{SEARCH_ENTRY_BYTES, SEARCH_FOUND_BYTES, SEARCH_INFLATE_BYTES_MAX, SEARCH_READ_BYTES};
 use crate::run::Run;
 use crate::runs::Snapshot;
+use crate::subject::Subject;
 
 /// Which records a search wants, and at which end of its offsets it begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +54,7 @@ pub enum Step {
     Unindexed(Range<i64>),
 }
 
-pub(crate) fn step(snapshot: &Snapshot, secret: &[u8; 16], log: (&Reader, i64), query: &Query) -> Step {
+pub(crate) fn step(snapshot: &Snapshot, settings: &Settings, log: (&Reader, i64), query: &Query) -> Step {
     let (reader, stable) = log;
     let first = if query.order == Order::Forward { query.offsets.start } else { query.offsets.end - 1 };
     let indexed = snapshot.start.offset..snapshot.end.min(stable).max(snapshot.start.offset);
@@ -72,7 +74,7 @@ pub(crate) fn step(snapshot: &Snapshot, secret: &[u8; 16], log: (&Reader, i64), 
 
     let records = Records { reader, batch: None, read_bytes: 0 };
     let search = Search { runs: &snapshot.runs, order: query.order, offsets: offsets.clone(), records };
-    search.run(secret, &query.keys).unwrap_or(Step::Unindexed(offsets))
+    search.run(settings, &query.keys).unwrap_or(Step::Unindexed(offsets))
 }
 
 /// Whether the log certainly has no committed record at an offset.
@@ -99,10 +101,10 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// `None` if a run is damaged.
-    fn run(mut self, secret: &[u8; 16], keys: &BTreeSet<Bytes>) -> Option<Step> {
+    fn run(mut self, settings: &Settings, keys: &BTreeSet<Bytes>) -> Option<Step> {
         let mut hits = BinaryHeap::with_capacity(keys.len());
         for key in keys {
-            hits.extend(self.first_hit(key, hash(secret, key), self.offsets.clone())?);
+            hits.extend(self.first_hit(key, hash(&settings.secret, key), self.offsets.clone())?);
         }
 
         let mut batches = Vec::new();
@@ -116,7 +118,7 @@ impl Search<'_> {
             }
             previous = Some(hit.offset);
 
-            let Ok(found) = self.records.of_key(hit.key, hit.offset) else {
+            let Ok(found) = self.records.of_key(settings.subject, hit.key, hit.offset) else {
                 return Some(self.stop_before(hit.offset, batches));
             };
             if found.is_none() || self.order != Order::Latest {
@@ -155,7 +157,7 @@ impl Search<'_> {
         let is_forward = self.order == Order::Forward;
         let first = self.runs.partition_point(|run| run.summary.end.offset <= offsets.start);
         let end = self.runs.partition_point(|run| run.summary.start.offset < offsets.end);
-        let mut runs = self.runs[first..end.max(first)].iter();
+        let mut runs = self.runs[first..end.max(first)].iter().filter(|run| run.may_contain(hash));
 
         while let Some(run) = if is_forward { runs.next() } else { runs.next_back() } {
             let entry = match is_forward {
@@ -191,9 +193,16 @@ struct Unreadable;
 
 impl Records<'_> {
     /// A batch with only the record at an offset, and its size after decompression; `None` unless that record has the key.
-    fn of_key(&mut self, key: &[u8], offset: i64) -> Result<Option<(Bytes, usize)>, Unreadable> {
+    fn of_key(
+        &mut self,
+        subject: Subject,
+        key: &[u8],
+        offset: i64,
+    ) -> Result<Option<(Bytes, usize)>, Unreadable> {
         let Some(batch) = self.batch_with(offset)? else { return Ok(None) };
-        let Some(record) = batch.records(offset).next().filter(|record| record.key == Some(key)) else {
+        let Some(record) =
+            batch.records(offset).next().filter(|record| subject.of(record, &mut Vec::new()) == Some(key))
+        else {
             return Ok(None);
         };
 

@@ -66,7 +66,7 @@ pub(crate) struct Summary {
     #[prost(bytes = "vec", tag = "1")]
     pub secret: Vec<u8>,
     #[prost(string, tag = "2")]
-    pub placement: String,
+    pub description: String,
     /// The end of the previous run.
     #[prost(message, required, tag = "3")]
     pub start: Boundary,

@@ -108,6 +108,11 @@ pub fn key_index_dir(root: &Path, partition: PartitionId) -> PathBuf {
     key_index_root(root).join(format!("{}.{}", partition.topic, partition.partition))
 }
 
+/// The directory of one replica's index of ids.
+pub fn id_index_dir(root: &Path, partition: PartitionId) -> PathBuf {
+    key_index_root(root).join(format!("{}.{}.ids", partition.topic, partition.partition))
+}
+
 /// How far the meta log was synced.
 pub fn meta_seen_path(root: &Path) -> PathBuf {
     root.join("meta.seen")

@@ -123,10 +123,12 @@ impl Node {
             return Err(Refusal::LeaderNotReady);
         }
 
-        // A comparison that changes nothing is not proposed, so it must not be made with a catalog that is still catching up.
+        // A response that changes nothing is not proposed, so it must not come from a catalog that is still catching up.
         let replica = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica);
         let is_current = replica.is_some_and(|replica| replica.is_ready_leader());
-        if matches!(request, Request::Annotate(_)) && !is_current {
+        let must_be_current =
+            matches!(request, Request::Annotate(_)) || replica.is_some_and(|replica| replica.is_leader());
+        if must_be_current && !is_current {
             return Err(Refusal::LeaderNotReady);
         }
 

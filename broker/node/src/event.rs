@@ -59,6 +59,30 @@ pub struct Batch {
     pub rejection: Option<Box<Refusal>>,
     /// The partitioner by which all its keys were found to belong in its partition. A topic with a key index requires its own.
     pub placed_by: Option<Partitioner>,
+    /// `None` unless it has ids, or its partition receives conditional writes.
+    pub marks: Option<Box<Marks>>,
+}
+
+/// What guarded batches need to know about a batch that is appended before them.
+#[derive(Debug, Clone, Default)]
+pub struct Marks {
+    /// Sorted: the hashes of its records' ids, and with `has_keys` of all their keys.
+    pub hashes: Vec<u64>,
+    pub has_keys: bool,
+    /// Set if this batch is guarded itself.
+    pub guard: Option<Guard>,
+}
+
+/// The lookup on which a batch depends. It is appended only if no later record can have changed the result.
+#[derive(Debug, Clone)]
+pub struct Guard {
+    /// The term of the ready leader whose records were searched,
+    pub epoch: Term,
+    /// and its high watermark.
+    pub seen_to: Offset,
+    /// Sorted: the hashes of the ids, and with `watches_keys` of the key, that were looked up.
+    pub watched: Vec<u64>,
+    pub watches_keys: bool,
 }
 
 /// The transaction that a batch belongs to.
@@ -80,6 +104,7 @@ impl Batch {
             transaction: None,
             rejection: None,
             placed_by: None,
+            marks: None,
         }
     }
 }

@@ -68,8 +68,8 @@ pub use coordinator::expiry::Evictions;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
     AWAITS_ADOPTION, Acks, Batch, BatchTransaction, CONTROL_LOST_END, Call, CleanOrder, CleanOutput,
-    DiskSpace, Effect, FirstSequence, Import, Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart,
-    Ticket,
+    DiskSpace, Effect, FirstSequence, Guard, Import, Input, LogEvent, Marks, NO_ROOM_FOR_LOG, Now, Output,
+    ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
 use partition::Partition;

@@ -82,6 +82,10 @@ pub const STATUS_TICKS: u64 = 50;
 /// How many ticks an orderly stop waits for other replicas to take over leadership.
 pub const HAND_OVER_TICKS: u64 = 30;
 
+/// How many ticks a transfer waits for the leader's last entries to be committed, which a stalled disk can prevent. The other
+/// half of the election timeout is left for the election.
+pub const HAND_OVER_COMMIT_TICKS: usize = ELECTION_TICKS / 2;
+
 /// Voters of the control partition; every other broker has a replica that does not vote.
 pub const CONTROL_VOTERS: usize = 3;
 
@@ -251,3 +255,6 @@ pub(crate) const EVICTIONS_REPORTED_TICKS: u64 = 24 * 3_600 * SECOND_TICKS;
 
 /// How many of them it names for each coordinator. The log has all.
 pub(crate) const EVICTIONS_NAMED_MAX: usize = 10;
+
+/// A leader forgets the hashes of committed batches beyond this many. A lookup that has not covered those is repeated.
+pub const RECENT_WRITES_MAX: usize = 4096;

@@ -30,6 +30,7 @@ mod log_events;
 mod log_start;
 mod messages;
 mod produce;
+mod recent_writes;
 mod rejected_batches;
 mod remote_checks;
 mod repairs;
@@ -66,6 +67,7 @@ use self::idle_timer::IdleTimer;
 use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
 pub(super) use self::messages::new_message;
+use self::recent_writes::RecentWrites;
 use self::rejected_batches::RejectedBatches;
 pub use self::repairs::{RepairPeers, RepairStatus};
 use self::rest::RestOffer;
@@ -99,6 +101,7 @@ pub(super) struct Partition {
     idle_timer: IdleTimer,
     first_batches: FirstBatches,
     rejected_batches: RejectedBatches,
+    recent_writes: RecentWrites,
     held: Option<holds::Held>,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
@@ -175,6 +178,7 @@ impl Partition {
             idle_timer: IdleTimer::default(),
             first_batches: FirstBatches::default(),
             rejected_batches: RejectedBatches::default(),
+            recent_writes: RecentWrites::default(),
             held: None,
             left: None,
             repair_status: RepairStatus::default(),

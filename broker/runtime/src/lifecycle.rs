@@ -46,6 +46,8 @@ pub struct Lifecycle {
     stopping: Arc<Notify>,
     /// Whether a shutdown is imminent. Its receivers are the work that must end while the broker still serves.
     draining: watch::Sender<bool>,
+    /// Whether new writes are rejected. Each [`RunningWrite`] is a receiver.
+    rejects_writes: watch::Sender<bool>,
     waits_for: Mutex<String>,
     failure: Mutex<Option<Failure>>,
 }
@@ -73,6 +75,12 @@ impl Future for Stopping {
     }
 }
 
+/// A write that a shutdown waits for, because its client would otherwise retry records that are already stored.
+#[derive(Debug)]
+pub struct RunningWrite {
+    _counted: watch::Receiver<bool>,
+}
+
 /// Held by a thread that the broker cannot do without: if it panics, the broker ends.
 #[derive(Debug)]
 pub struct Needed {
@@ -95,6 +103,7 @@ impl Default for Lifecycle {
             is_stopping: AtomicBool::new(false),
             stopping: Arc::default(),
             draining: watch::Sender::new(false),
+            rejects_writes: watch::Sender::new(false),
             waits_for: Mutex::new("the broker is starting".to_owned()),
             failure: Mutex::new(None),
         }
@@ -135,6 +144,20 @@ impl Lifecycle {
     /// Changes when a shutdown is announced, which then waits for the receiver to be dropped.
     pub fn watch_draining(&self) -> watch::Receiver<bool> {
         self.draining.subscribe()
+    }
+
+    /// `None` once a shutdown has called [`Lifecycle::finish_writes`].
+    pub fn begin_write(&self) -> Option<RunningWrite> {
+        // It is counted first, so a shutdown either rejects it or waits for it.
+        let counted = self.rejects_writes.subscribe();
+        let is_rejected = *counted.borrow();
+        (!is_rejected).then_some(RunningWrite { _counted: counted })
+    }
+
+    /// Rejects new writes, and waits for the running ones.
+    pub async fn finish_writes(&self) {
+        self.rejects_writes.send_replace(true);
+        self.rejects_writes.closed().await;
     }
 
     /// Begins the orderly stop.
@@ -237,6 +260,19 @@ mod tests {
         assert!(!moved.is_finished());
         life.stop();
         tokio::time::timeout(std::time::Duration::from_secs(60), moved).await.unwrap().unwrap();
+    }
+
+    #[test]
+    fn a_shutdown_waits_for_running_writes_and_rejects_new_ones() {
+        let life = Lifecycle::default();
+        let running = life.begin_write().unwrap();
+        let mut finishing = std::pin::pin!(life.finish_writes());
+        let mut is_finished = || finishing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        assert!(!is_finished());
+        assert!(life.begin_write().is_none() && !is_finished());
+
+        drop(running);
+        assert!(is_finished());
     }
 
     #[test]

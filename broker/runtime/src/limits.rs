@@ -255,14 +255,17 @@ pub const REMOVAL_RETRY_MS: u64 = 60_000;
 /// The pause of the indexer once all key indexes are current. Searches index the newest records themselves.
 pub const INDEXER_REST_MS: u64 = 50;
 
+/// What the indexer reads of downloaded records at a time.
+pub const INDEXER_REMOTE_READ_BYTES: usize = 1024 * 1024;
+
 /// How long the indexer leaves a key index alone after an error.
 pub const INDEXER_RETRY_MS: u64 = 1_000;
 
 /// How often key indexes write their entries in memory to files, and check whether they are outdated.
 pub const INDEXER_CHECKPOINT_MS: u64 = 30_000;
 
-/// The memory for the entries of all key indexes. More would not make them faster.
-pub const KEY_INDEX_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The memory for the newest entries of all key indexes. More would not make them faster. Filters get the rest of the share.
+pub const KEY_INDEX_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The pause between two rounds of the scrub.
 pub const SCRUB_REST_MS: u64 = 300_000;

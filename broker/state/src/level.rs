@@ -19,7 +19,7 @@ pub(crate) const DEFAULT_REPLICAS_LEVEL: u32 = 5;
 pub(crate) const LENDERS_LEVEL: u32 = 5;
 
 /// The level from which a topic can have the settings `key.index` and `key.partitioner`.
-pub(crate) const KEY_SETTINGS_LEVEL: u32 = 5;
+pub const KEY_SETTINGS_LEVEL: u32 = 5;
 
 #[cfg(test)]
 pub(super) mod fields;

@@ -69,6 +69,7 @@ pub use groups::{
     GroupsError, Joining, MemberDescription, MemberUpdate, MemberView, Membership, NewOffset, Resolution,
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
+pub use level::KEY_SETTINGS_LEVEL;
 pub use level::{FLOOR_LEVEL, LEVEL, POSTPONING_LEVEL};
 pub use member::{Member, NewMember};
 pub use producer_ids::random_producer_id;
@@ -85,6 +86,7 @@ pub use request::{
     TopicAlteration,
 };
 pub use topic::{PartitionPlacement, Topic};
+pub use topic_config::ids::{IDS_SINCE, Route, is_maintained_setting};
 pub use topic_config::key_index::{is_key_setting, key_setting_needs_upgrade};
 pub use topic_config::validation::{SCHEMA_SUBJECT, SubjectStrategy, Validation, ValidationLevel};
 pub use topic_config::{

@@ -15,6 +15,7 @@ use caudal_proto::partitioner::Partitioner;
 use super::topic_defaults::TopicDefaults;
 use crate::limits::{BATCH_BYTES_CEILING, BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 
+pub(super) mod ids;
 pub(super) mod key_index;
 mod keys;
 #[cfg(test)]
@@ -67,6 +68,10 @@ pub struct TopicConfig {
     pub has_key_index: bool,
     /// `key.partitioner`.
     pub partitioner: Partitioner,
+    /// `dedup.window.ms`; see [`TopicConfig::id_window_ms`].
+    pub dedup_window_ms: i64,
+    /// No record with an id was appended earlier; `None` until the topic receives one.
+    pub ids_since_ms: Option<i64>,
 }
 
 impl Default for TopicConfig {
@@ -93,6 +98,8 @@ impl Default for TopicConfig {
             validation: Validation::default(),
             has_key_index: false,
             partitioner: Partitioner::default(),
+            dedup_window_ms: ids::WINDOW_MS_DEFAULT,
+            ids_since_ms: None,
         }
     }
 }
@@ -227,6 +234,7 @@ impl TopicConfig {
             return Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why));
         }
         config.validation.check()?;
+        config.keep_ids_from_compaction();
         Ok(config)
     }
 

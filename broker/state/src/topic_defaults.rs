@@ -29,6 +29,10 @@ impl TopicDefaults {
                 let why = "turn on schema validation for each topic, not as a default".to_owned();
                 return Err(Refusal::InvalidConfigValue { key: name.clone(), value, why });
             }
+            if super::topic_config::ids::is_maintained_setting(name) {
+                let why = "the broker sets it on each topic that needs it".to_owned();
+                return Err(Refusal::InvalidConfigValue { key: name.clone(), value, why });
+            }
             if name == key_index::INDEX.name && value == "true" {
                 let why = "turn on the key index for each topic, not as a default".to_owned();
                 return Err(Refusal::InvalidConfigValue { key: name.clone(), value, why });

@@ -40,6 +40,14 @@ pub fn date(batch: Bytes, append_time: i64) -> Bytes {
     batch.freeze()
 }
 
+/// The same batch, for which [`Header::has_ids`] holds. It must have no producer, and its checksum must have been verified.
+pub fn mark_ids(batch: Bytes) -> Bytes {
+    let Ok(header) = Header::parse(&batch) else { return batch };
+    let mut batch = batch.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
+    Header { base_sequence: super::header::IDS_SEQUENCE, ..header }.seal(&mut batch);
+    batch.freeze()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

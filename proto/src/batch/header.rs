@@ -5,6 +5,9 @@ use bytes::{Buf, BufMut};
 use super::{Codec, Error};
 use crate::checksum;
 
+/// The base sequence of a batch with ids. Without a producer, Kafka's clients ignore that field.
+pub(super) const IDS_SEQUENCE: i32 = -0x4944;
+
 /// The size of the header.
 pub const HEADER_BYTES: usize = 61;
 
@@ -170,6 +173,11 @@ impl Header {
     /// Whether there is a producer id, with which a batch that was sent twice is recognized.
     pub fn has_producer(&self) -> bool {
         self.producer_id >= 0
+    }
+
+    /// Whether a broker has checked the [ids](crate::record_id) of its records.
+    pub fn has_ids(&self) -> bool {
+        self.base_sequence == IDS_SEQUENCE && !self.has_producer()
     }
 
     /// The offset of the last record.

@@ -14,7 +14,8 @@ const DELETE_HORIZON_BIT: u16 = 0x40;
 pub fn without_producer(batch: Bytes) -> Bytes {
     let Ok(header) = Header::parse(&batch) else { return batch };
     let attributes = (header.bits() & !(TRANSACTIONAL_BIT | DELETE_HORIZON_BIT)).cast_signed();
-    let cleared = Header { attributes, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..header };
+    let base_sequence = if header.has_ids() { header.base_sequence } else { -1 };
+    let cleared = Header { attributes, producer_id: -1, producer_epoch: -1, base_sequence, ..header };
     if cleared == header {
         return batch;
     }

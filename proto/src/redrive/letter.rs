@@ -85,6 +85,7 @@ impl Retry {
         );
         headers.push(v1::RecordHeader { key: DIGEST_HEADER.to_owned(), value: Some(digest.into()) });
         let record = v1::Record {
+            id: None,
             key: letter.key.clone(),
             value: letter.value.clone(),
             headers,

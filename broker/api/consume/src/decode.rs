@@ -8,6 +8,7 @@ use bytes::{BufMut, Bytes};
 use caudal_broker_api::limits::INFLATE_BYTES_MAX;
 use caudal_broker_base::ids::PartitionId;
 use caudal_proto::batch::{self, Record, Records};
+use caudal_proto::record_id;
 use caudal_proto::v1::PartitionError;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64};
 
@@ -126,11 +127,15 @@ impl Source {
         }
 
         let record_bytes = record_len(&record);
-        let bytes = self.overhead_bytes + int64::encoded_len(4, &record.offset) + field_len(record_bytes);
+        let id = id_of(&record);
+        let own_bytes =
+            int64::encoded_len(4, &record.offset) + field_len(record_bytes) + optional_len(id.as_deref());
+        let bytes = self.overhead_bytes + own_bytes;
         if bytes > message_bytes {
             return Err(Problem::TooLarge { offset: record.offset, bytes });
         }
         encode(&record, record_bytes, &mut chunk.encoded);
+        put_bytes(6, id.as_deref(), &mut chunk.encoded);
         chunk.index.push((record.offset, chunk.encoded.len()));
         chunk.to = record.offset + 1;
         Ok(())
@@ -177,6 +182,12 @@ fn put_bytes(field: u32, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
 
 fn optional_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(0, |bytes| field_len(bytes.len()))
+}
+
+/// The field `id`. Any producer can write its header, and a string that is not UTF-8 would fail the whole response.
+fn id_of(record: &Record) -> Option<Bytes> {
+    let (_, id) = record.headers.iter().filter(|(name, _)| name == record_id::HEADER).last()?;
+    id.filter(|id| str::from_utf8(id).is_ok())
 }
 
 /// The size of the message `Record`.
@@ -244,8 +255,9 @@ mod tests {
     fn any_record() -> impl Strategy<Value = v1::Record> {
         let bytes = || proptest::option::of(vec(any::<u8>(), 0..200).prop_map(Bytes::from));
         let header = (".{0,4}", bytes()).prop_map(|(key, value)| v1::RecordHeader { key, value });
-        (bytes(), bytes(), vec(header, 0..3), proptest::option::of(0..1_i64 << 50))
-            .prop_map(|(key, value, headers, timestamp_ms)| v1::Record { key, value, headers, timestamp_ms })
+        (bytes(), bytes(), vec(header, 0..3), proptest::option::of(0..1_i64 << 50)).prop_map(
+            |(key, value, headers, timestamp_ms)| v1::Record { key, value, headers, timestamp_ms, id: None },
+        )
     }
 
     proptest! {
@@ -276,6 +288,24 @@ mod tests {
                 }
             }
             prop_assert_eq!((&found[..], next), (&records[from..], 50));
+        }
+    }
+
+    #[test]
+    fn the_id_is_the_last_header_of_its_name_if_that_is_text() {
+        let with_ids = |ids: &[&'static [u8]]| {
+            let header = |id: &&'static [u8]| v1::RecordHeader {
+                key: record_id::HEADER.to_owned(),
+                value: Some((*id).into()),
+            };
+            v1::Record { headers: ids.iter().map(header).collect(), ..sized(1) }
+        };
+        let records = [with_ids(&[b"old", b"new"]), with_ids(&[b"old", b"\xff"]), with_ids(&[])];
+        let batch = batch_of(0, &records, Codec::None);
+        let mut chunk = decode(&mut source(0, vec![batch], None), usize::MAX, usize::MAX).remove(0).unwrap();
+        for expected in [Some("new"), None, None] {
+            assert_eq!(v1::ConsumedRecord::decode(chunk.peek().unwrap().1).unwrap().id.as_deref(), expected);
+            chunk.advance();
         }
     }
 

@@ -65,6 +65,11 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::InvalidTimestamp { .. } => (Reason::InvalidTimestamp, Wrong),
         Refusal::KeyRequired { .. } => (Reason::KeyRequired, Wrong),
         Refusal::MisplacedKey { .. } => (Reason::MisplacedKey, Wrong),
+        Refusal::VersionConflict { .. } => (Reason::VersionConflict, Wrong),
+        Refusal::IdReused { .. } => (Reason::IdReused, Wrong),
+        Refusal::CannotCheck { .. } => (Reason::CannotCheck, Wrong),
+        Refusal::KeyInTransaction => (Reason::TransactionInProgress, Again),
+        Refusal::Overtaken { .. } => (Reason::LeaderNotReady, Again),
         Refusal::SchemaViolation { .. } => (Reason::SchemaViolation, Wrong),
         Refusal::ValidationUnavailable { .. } => (Reason::LeaderNotReady, Again),
         Refusal::DeleteNotInPolicy { .. } => (Reason::DeleteNotInPolicy, Wrong),
@@ -241,7 +246,10 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
             ("key_partition", key_partition),
         ]),
         Refusal::ScanLimit { topic, limit, .. } => values([("topic", topic), ("limit", limit)]),
+        Refusal::VersionConflict { topic, version } => values([("topic", topic), ("version", version)]),
+        Refusal::IdReused { topic, id } => values([("topic", topic), ("id", id)]),
         Refusal::DeleteNotInPolicy { topic }
+        | Refusal::CannotCheck { topic, .. }
         | Refusal::UnknownKey { topic, .. }
         | Refusal::ValidationUnavailable { topic }
         | Refusal::ImportMode { topic }
@@ -288,6 +296,8 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         | Refusal::TransactionsUnsupported
         | Refusal::LeaderNotReady
         | Refusal::Repairing { .. }
+        | Refusal::KeyInTransaction
+        | Refusal::Overtaken { .. }
         | Refusal::LevelRises
         | Refusal::CutOff
         | Refusal::StaleMetadata

@@ -22,13 +22,13 @@ use caudal_proto::v1;
 pub(crate) use self::routes::Routes;
 pub use self::stream::TopicRead;
 use crate::limits::RELAY_MS;
+use crate::records::version;
 use crate::topics::locate;
 
 const PATIENCE: Duration = Duration::from_millis(RELAY_MS);
 
-/// Gives a record its version. Topic ids are never reused, so no other record has the same one.
 fn set_version(topic: TopicId, record: &mut v1::StoredRecord) {
-    record.version = format!("{}.{}.{}", topic.0.simple(), record.partition, record.offset);
+    record.version = version(topic, record.partition, record.offset);
 }
 
 /// Orders records of different partitions: by timestamp, and then by partition.

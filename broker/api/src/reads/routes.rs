@@ -3,15 +3,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_state::Topic;
 use caudal_proto::v1::{self, ScanMode};
 use parking_lot::Mutex;
+use tokio::time::sleep;
 
 use super::{PATIENCE, scan_item};
 use crate::RequestContext;
-use crate::limits::{ROUTE_CHECK_MS, ROUTE_RETRY_MS};
+use crate::errors::Refusal;
+use crate::limits::{GUARDED_PAUSE_MS, GUARDED_WAIT_MS, ROUTE_CHECK_MS, ROUTE_RETRY_MS};
 use crate::topics::key_index::has_doubts;
 
 /// What this broker knows about the indexed topics that it has served gets for.
@@ -22,6 +25,8 @@ struct Route {
     /// The catalog replaces it with each change. The index may have been off in between, so everything is checked again.
     topic: Weak<Topic>,
     is_proven: bool,
+    /// A leader has a misplaced or an unreadable record.
+    has_doubts: bool,
     /// `None` while a check runs.
     next_check_ms: Option<u64>,
 }
@@ -29,6 +34,44 @@ struct Route {
 impl Route {
     fn is_for(&self, topic: &Arc<Topic>) -> bool {
         std::ptr::eq(self.topic.as_ptr(), Arc::as_ptr(topic))
+    }
+}
+
+impl RequestContext {
+    /// Checks that a key's partition has all its records, so that its leader alone can judge a condition.
+    ///
+    /// # Errors
+    /// The caller may not write the topic, or it has no active key index.
+    pub async fn check_conditions(&self, topic: &Arc<Topic>) -> Result<(), Refusal> {
+        self.on_topic(&topic.name)?;
+        self.check_upgraded(topic, "a condition")?;
+
+        let name = &topic.name;
+        let cannot_check =
+            |why| Err(Refusal::CannotCheck { topic: name.to_string(), what: "a condition", why });
+        let until_ms = self.clock.now().mono_ms + GUARDED_WAIT_MS;
+        loop {
+            let topic = self.topic_by_id(topic.id)?;
+            if !topic.config.has_key_index {
+                return cannot_check(format!(
+                    "it has no key index; run `caudal topic alter {name} -c key.index=true`"
+                ));
+            }
+            if is_routed(self, &topic) {
+                return Ok(());
+            }
+            if self.clock.now().mono_ms >= until_ms {
+                break;
+            }
+            sleep(Duration::from_millis(GUARDED_PAUSE_MS)).await;
+        }
+
+        match self.areas.reads.0.lock().get(&topic.id).is_some_and(|route| route.has_doubts) {
+            true => {
+                cannot_check(format!("its key index is not active; `caudal topic describe {name}` says why"))
+            }
+            false => Err(Refusal::LeaderNotReady),
+        }
     }
 }
 
@@ -42,7 +85,12 @@ pub(super) fn is_routed(context: &RequestContext, topic: &Arc<Topic>) -> bool {
         routes.retain(|_, route| route.topic.strong_count() > 0);
         routes.insert(
             topic.id,
-            Route { topic: Arc::downgrade(topic), is_proven: false, next_check_ms: Some(0) },
+            Route {
+                topic: Arc::downgrade(topic),
+                is_proven: false,
+                has_doubts: false,
+                next_check_ms: Some(0),
+            },
         );
     }
     let Some(route) = routes.get_mut(&topic.id) else { return false };
@@ -80,6 +128,7 @@ async fn check(broker: RequestContext, topic: Arc<Topic>) {
 
     let mut routes = broker.areas.reads.0.lock();
     if let Some(route) = routes.get_mut(&topic.id).filter(|route| route.is_for(&topic)) {
+        route.has_doubts = results.iter().filter_map(|result| result.key_index.as_ref()).any(has_doubts);
         route.is_proven = !is_disproven && (route.is_proven || is_complete);
         let pause_ms = if route.is_proven || is_disproven { ROUTE_CHECK_MS } else { ROUTE_RETRY_MS };
         route.next_check_ms = Some(broker.clock.now().mono_ms + pause_ms);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_node::{Acks, Receipt};
+use caudal_broker_node::{Acks, Marks, Receipt};
 use caudal_broker_runtime::mail::handle::Pending;
 
 use super::batches;
@@ -39,7 +39,7 @@ impl RequestContext {
             while bytes < PRODUCE_CALL_BYTES_AT_ONCE
                 && let Some(batch) = batches.next()
             {
-                let batch = self.begin_append(batch, acks, transaction).await;
+                let batch = self.begin_append(batch, acks, transaction, None).await;
                 bytes += batch.as_ref().map_or(0, |batch| batch.bytes);
                 begun.push(batch);
             }
@@ -55,21 +55,29 @@ impl RequestContext {
         self.note_batch(None, 0, Ending::refused(refusal));
     }
 
-    async fn begin_append(
+    /// `guarded` has the guard of the batch, and the hashes of its ids.
+    pub(super) async fn begin_append(
         &self,
         batch: Result<(PartitionHandle, Bytes), Refusal>,
         acks: Acks,
         transaction: Option<Transaction<'_>>,
+        guarded: Option<Marks>,
     ) -> Result<Begun, Refusal> {
         let (partition, batch) = batch?;
         let bytes = batch.len() as u64;
-        let admitted = batches::admitted(self, &partition.0, batch, None, transaction).await?;
+        let mut admitted = batches::admitted(self, &partition.0, batch, None, transaction).await?;
+        if let Some(Marks { hashes, guard, .. }) = guarded {
+            let marks = admitted.batch.marks.get_or_insert_default();
+            marks.hashes.extend(hashes);
+            marks.hashes.sort_unstable();
+            marks.guard = guard;
+        }
         let records = u64::try_from(admitted.batch.header.count).unwrap_or(0);
         let pending = self.shards.produce(partition.id(), admitted, acks).await?;
         Ok(Begun { partition, bytes, records, pending })
     }
 
-    async fn finish_append(
+    pub(super) async fn finish_append(
         &self,
         begun: Result<Begun, Refusal>,
         acks: Acks,
@@ -87,13 +95,16 @@ impl RequestContext {
             return None;
         }
         let outcome = pending.outcome().await.map_err(|refusal| locate::addressed(&self.views, refusal));
-        self.note_batch(Some(&partition.0), bytes, Ending::of(&outcome));
+        // Such a batch is sent again at once.
+        if !matches!(outcome, Err(Refusal::Overtaken { .. })) {
+            self.note_batch(Some(&partition.0), bytes, Ending::of(&outcome));
+        }
         (acks != Acks::None).then_some(outcome)
     }
 }
 
 /// A batch of a request that its shard has.
-struct Begun {
+pub(super) struct Begun {
     partition: PartitionHandle,
     bytes: u64,
     records: u64,

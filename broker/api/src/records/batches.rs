@@ -68,7 +68,7 @@ async fn checked(
 
     let rules = KeyRules::of(context, view, &config);
     let placed_by = rules.as_ref().and_then(KeyRules::partitioner);
-    let rules = rules.filter(KeyRules::can_reject);
+    let rules = rules.filter(KeyRules::needs_keys);
     let hides_keys = rules.is_some() && batch.header.codec() != Ok(Codec::None);
     let checked = if hides_keys || must_inflate(&config, &batch.header) {
         let work = move || {
@@ -99,9 +99,9 @@ fn unless_repeated(batch: Batch, rejection: Refusal) -> Result<Batch, Refusal> {
 }
 
 fn check_keys(rules: Option<&KeyRules>, batch: Batch) -> Result<Batch, Refusal> {
-    match rules.map_or(Ok(()), |rules| rules.check(&batch.bytes)) {
+    match rules.map_or(Ok(None), |rules| rules.check(&batch.bytes)) {
         Err(rejection @ Refusal::MisplacedKey { .. }) => unless_repeated(batch, rejection),
-        checked => checked.map(|()| batch),
+        checked => checked.map(|marks| Batch { marks, ..batch }),
     }
 }
 
@@ -131,7 +131,7 @@ fn inflate_and_check(batch: Batch, config: &TopicConfig, now: Now) -> Result<Bat
     let bytes = batch::recompress(&batch.bytes, codec, limits::INFLATE_BYTES_MAX)?;
     // Compressed records are checked for the first time now that they are inflated.
     let (header, bytes) = batch::check_and_correct(bytes, None)?;
-    Ok(Batch::new(header, bytes))
+    Ok(Batch { header, bytes, ..batch })
 }
 
 /// Checks the size of a batch against its topic's limit.

@@ -40,6 +40,9 @@ pub fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal>
     }
     let mut builder = Builder::new();
     for record in records {
+        if record.id.is_some() {
+            return Err(invalid("id", "only StreamService.Publish checks ids, outside transactions"));
+        }
         let headers = record.headers.iter().map(|header| (header.key.as_str(), header.value.as_deref()));
         let timestamp = record.timestamp_ms.unwrap_or(now.wall_ms);
         builder.push(timestamp, record.key.as_deref(), record.value.as_deref(), headers)?;
@@ -60,6 +63,7 @@ pub fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
             key: record.key,
             value: record.value,
             timestamp_ms: (record.timestamp >= 0).then_some(record.timestamp),
+            id: None,
         }),
     }
 }
@@ -87,6 +91,7 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
         synced: replicas(receipt.synced()),
         written: replicas(receipt.written()),
         duplicate: receipt.duplicate,
+        duplicates: Vec::new(),
     }
 }
 

@@ -6,7 +6,7 @@ const NOW: Now = Now::at(1_000_000, 0);
 
 fn record(timestamp_ms: Option<i64>) -> v1::Record {
     let header = v1::RecordHeader { key: "h".to_owned(), value: None };
-    v1::Record { key: None, value: Some(Bytes::new()), headers: vec![header], timestamp_ms }
+    v1::Record { key: None, value: Some(Bytes::new()), headers: vec![header], timestamp_ms, id: None }
 }
 
 #[test]

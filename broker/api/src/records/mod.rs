@@ -13,6 +13,7 @@ mod downloads;
 pub(crate) mod fetch;
 mod followers;
 mod growth;
+mod guarded;
 mod import;
 mod key_rules;
 pub(crate) mod list_offsets;
@@ -31,6 +32,8 @@ mod trim;
 mod validation;
 mod waiter;
 
+use std::hash::{BuildHasher, RandomState};
+
 pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;
 pub use caudal_broker_log::Visibility;
@@ -43,6 +46,7 @@ pub use self::append::Transaction;
 pub use self::appender::{Append, Appended, Appender};
 pub use self::downloads::Downloads;
 pub use self::followers::Nearby;
+pub use self::guarded::version;
 pub use self::list_offsets::{Time, Times};
 pub use self::partition::PartitionHandle;
 pub use self::poll::{Item, Poll, PollResult, Sizes};
@@ -58,6 +62,7 @@ pub(crate) struct RecordMemory {
     validating: validation::Validating,
     rejections: rejections::RejectionLog,
     routed_writes: growth::RoutedWrites,
+    hasher: RandomState,
 }
 
 impl RecordMemory {
@@ -66,6 +71,12 @@ impl RecordMemory {
             validating: validation::Validating::new(sizing.decompressed_batches()),
             rejections: rejections::RejectionLog::default(),
             routed_writes: growth::RoutedWrites::default(),
+            hasher: RandomState::new(),
         }
+    }
+
+    /// The hash of a key or a token in the [marks](caudal_broker_node::Marks) of a batch.
+    fn hash(&self, bytes: &[u8]) -> u64 {
+        self.hasher.hash_one(bytes)
     }
 }

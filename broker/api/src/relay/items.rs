@@ -15,7 +15,8 @@ use crate::topics::locate;
 pub(super) trait Item: Clone {
     type Outcome;
 
-    const REPEAT: Repeat;
+    /// When a call with these items may be sent again.
+    fn repeat(items: &[Self]) -> Repeat;
 
     fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>);
 
@@ -69,7 +70,8 @@ pub(super) async fn relay<I: Item, F: Future<Output = Result<Vec<I::Outcome>, Fa
         send(leader, some).await
     };
     let elapsed = Duration::from_micros(context.clock.micros() - began);
-    let policy = Policy::new(I::REPEAT, patience.saturating_sub(elapsed), retry);
+    let repeat = I::repeat(items);
+    let policy = Policy::new(repeat, patience.saturating_sub(elapsed), retry);
     let leaders = Leaders { context, partitions, policy, send, error: I::error };
     let sent = match until {
         Until::FirstResponds if !outcomes.is_empty() => Vec::new(),
@@ -78,7 +80,7 @@ pub(super) async fn relay<I: Item, F: Future<Output = Result<Vec<I::Outcome>, Fa
     };
     for (at, outcome) in sent {
         let failed = |failed: Failed| {
-            let is_unknown = I::REPEAT == Repeat::Never
+            let is_unknown = repeat == Repeat::Never
                 && matches!(failed.error().reason(), Reason::Internal | Reason::TimedOut);
             let failed = if is_unknown { Refusal::UnknownOutcome.into() } else { failed };
             items[indexes[at]].failed(context.leader_error(partitions[at], &failed))
@@ -92,7 +94,9 @@ pub(super) async fn relay<I: Item, F: Future<Output = Result<Vec<I::Outcome>, Fa
 impl Item for v1::FetchItem {
     type Outcome = v1::FetchResult;
 
-    const REPEAT: Repeat = Repeat::OnNewLeader;
+    fn repeat(_: &[Self]) -> Repeat {
+        Repeat::OnNewLeader
+    }
 
     fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>) {
         (&mut self.topic, self.partition)
@@ -110,7 +114,9 @@ impl Item for v1::FetchItem {
 impl Item for v1::ListOffsetsItem {
     type Outcome = v1::ListOffsetsResult;
 
-    const REPEAT: Repeat = Repeat::OnNewLeader;
+    fn repeat(_: &[Self]) -> Repeat {
+        Repeat::OnNewLeader
+    }
 
     fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>) {
         (&mut self.topic, self.partition)
@@ -128,7 +134,9 @@ impl Item for v1::ListOffsetsItem {
 impl Item for v1::ScanItem {
     type Outcome = v1::ScanResult;
 
-    const REPEAT: Repeat = Repeat::OnNewLeader;
+    fn repeat(_: &[Self]) -> Repeat {
+        Repeat::OnNewLeader
+    }
 
     fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>) {
         (&mut self.topic, self.partition)
@@ -146,7 +154,10 @@ impl Item for v1::ScanItem {
 impl Item for v1::ProduceItem {
     type Outcome = v1::ProduceResult;
 
-    const REPEAT: Repeat = Repeat::Never;
+    fn repeat(items: &[Self]) -> Repeat {
+        let is_repeatable = |item: &Self| matches!(&item.data, Some(v1::produce_item::Data::Guarded(batch)) if batch.repeatable);
+        if items.iter().all(is_repeatable) { Repeat::OnNewLeader } else { Repeat::Never }
+    }
 
     fn target(&mut self) -> (&mut Option<TopicRef>, Option<i32>) {
         (&mut self.topic, self.partition)

@@ -3,9 +3,11 @@
 //! # Invariants
 //! * This broker checks the caller's permission first and its login before each attempt. The leader checks the permission again.
 //! * The leader serves only its own partitions, so a request takes one hop.
-//! * A write is repeated only if it is certain that it was not appended.
+//! * A write is repeated only if it is certain that it was not appended, or if all its records have ids.
 
+mod first_id;
 mod items;
+mod keyed;
 mod scans;
 pub(crate) mod split;
 
@@ -20,7 +22,8 @@ use caudal_proto::{methods, v1};
 use tokio::time::timeout;
 
 use self::items::{Until, relay};
-pub use self::split::{NewRecord, SplitWrite, Written, any_partition};
+pub use self::keyed::{Condition, HeaderRef, Records, Stored, Target, invalid_record};
+pub use self::split::{NewRecord, RecordId, SplitWrite, Written, any_partition};
 use crate::access::Needs;
 use crate::budget::permits::Permits;
 use crate::errors::{check_count, invalid};

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_proto::batch::{Builder, Codec};
-use caudal_proto::delay;
+use caudal_broker_runtime::lifecycle::RunningWrite;
+use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1::{self, PartitionError, Reason};
+use caudal_proto::{delay, record_id};
 
 use crate::errors::{Refusal, partition_error};
 use crate::limits::{SPLIT_BATCH_BYTES, SPLIT_BATCH_RECORDS};
@@ -33,6 +34,11 @@ pub struct SplitWrite<'a> {
     batches: BTreeMap<i32, VecDeque<Batch>>,
     keeps_throttled: bool,
     has_written: bool,
+    /// Held from the first batch on, so that a shutdown does not leave the request partly written.
+    running: Option<RunningWrite>,
+    /// If set, the leaders check the batches as it says.
+    guard: Option<v1::GuardedBatch>,
+    has_ids: bool,
 }
 
 #[derive(Default)]
@@ -48,9 +54,10 @@ impl Batch {
         self.records.len() >= SPLIT_BATCH_RECORDS || self.records.bytes() >= SPLIT_BATCH_BYTES
     }
 
-    fn finish(&mut self) -> Result<Bytes, Refusal> {
+    fn finish(&mut self, has_ids: bool) -> Result<Bytes, Refusal> {
         let bytes = match self.finished.take() {
             Some(bytes) => bytes,
+            None if has_ids => batch::mark_ids(std::mem::take(&mut self.records).finish(Codec::None, None)?),
             None => std::mem::take(&mut self.records).finish(Codec::None, None)?,
         };
         Ok(self.finished.insert(bytes).clone())
@@ -64,6 +71,18 @@ pub struct NewRecord<'a, H> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     pub headers: H,
+    /// Only [`RequestContext::write_keyed`] takes it.
+    pub id: Option<RecordId<'a>>,
+}
+
+/// What makes the retry of a record recognizable.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordId<'a> {
+    pub id: &'a str,
+    /// The [digest](record_id::digest) of the value as it was sent, if another one is stored. A constant accepts any value.
+    pub digest: Option<&'a str>,
+    /// Chooses the partition of a record without a key.
+    pub route: &'a str,
 }
 
 /// The outcome for consecutive records of one partition.
@@ -72,6 +91,8 @@ pub struct Written {
     /// The position in the request of each record.
     pub positions: Vec<usize>,
     pub base_offset: Result<i64, PartitionError>,
+    /// The records that were stored earlier, by their place in `positions`. The base offset is that of the others.
+    pub duplicates: Vec<v1::DuplicateRecord>,
 }
 
 impl<'a> SplitWrite<'a> {
@@ -83,7 +104,20 @@ impl<'a> SplitWrite<'a> {
             batches: BTreeMap::new(),
             keeps_throttled: false,
             has_written: false,
+            running: None,
+            guard: None,
+            has_ids: false,
         }
+    }
+
+    /// Has the leaders check the batches. Call it before the first record is added.
+    pub(super) fn guard(&mut self, guard: v1::GuardedBatch, has_ids: bool) {
+        self.guard = Some(guard);
+        self.has_ids = has_ids;
+    }
+
+    pub(super) fn batch_count(&self) -> usize {
+        self.batches.values().map(VecDeque::len).sum()
     }
 
     /// Whether a throttled batch stays for the next call of [`SplitWrite::write_next`], once a part of the request is written.
@@ -99,14 +133,14 @@ impl<'a> SplitWrite<'a> {
         &mut self,
         partition: i32,
         position: usize,
-        key: Option<&[u8]>,
-        value: &[u8],
+        key: Option<&'h [u8]>,
+        value: &'h [u8],
         headers: impl Iterator<Item = (&'h str, Option<&'h [u8]>)> + Clone,
     ) -> Result<(), String> {
         self.push_record(
             partition,
             position,
-            NewRecord { timestamp_ms: None, key, value: Some(value), headers },
+            NewRecord { timestamp_ms: None, key, value: Some(value), headers, id: None },
         )
     }
 
@@ -118,9 +152,9 @@ impl<'a> SplitWrite<'a> {
         &mut self,
         partition: i32,
         position: usize,
-        record: NewRecord<'_, impl Iterator<Item = (&'h str, Option<&'h [u8]>)> + Clone>,
+        record: NewRecord<'h, impl Iterator<Item = (&'h str, Option<&'h [u8]>)> + Clone>,
     ) -> Result<(), String> {
-        let NewRecord { timestamp_ms, key, value, headers } = record;
+        let NewRecord { timestamp_ms, key, value, headers, id } = record;
         timestamp_ms.map_or(Ok(()), |timestamp_ms| self.check_timestamp(timestamp_ms))?;
 
         let timestamp_ms = timestamp_ms.unwrap_or(self.timestamp_ms);
@@ -128,6 +162,19 @@ impl<'a> SplitWrite<'a> {
             self.check_delivery_time(&headers, timestamp_ms)?;
         }
 
+        // In a batch with ids, the headers that a client has sent would count as ids.
+        let has_ids = self.has_ids;
+        let is_allowed =
+            move |name: &str| !has_ids || (name != record_id::HEADER && name != record_id::DIGEST_HEADER);
+        let own = [
+            (record_id::HEADER, id.map(|it| it.id)),
+            (record_id::DIGEST_HEADER, id.and_then(|it| it.digest)),
+        ];
+        let own = own.into_iter().filter_map(|(name, value)| Some((name, Some(value?.as_bytes()))));
+        let headers = headers.filter(move |(name, _)| is_allowed(name)).chain(own);
+
+        // The records of a conditional write stay in one batch if they can.
+        let is_whole = self.guard.as_ref().is_some_and(|guard| guard.version.is_some());
         let (name, limit) = (&self.topic.name, self.topic.config.max_message_bytes);
         let push = |batch: &mut Batch| {
             let pushed = batch.records.push_within(limit, timestamp_ms, key, value, headers.clone());
@@ -136,7 +183,7 @@ impl<'a> SplitWrite<'a> {
             fits
         };
         let batches = self.batches.entry(partition).or_default();
-        if !batches.back_mut().filter(|batch| !batch.is_full()).is_some_and(push) {
+        if !batches.back_mut().filter(|batch| is_whole || !batch.is_full()).is_some_and(push) {
             let mut batch = Batch::default();
             if !push(&mut batch) {
                 return Err(format!("it is too large for topic {name}, whose max.message.bytes is {limit}"));
@@ -189,18 +236,28 @@ impl<'a> SplitWrite<'a> {
     /// reorder a key.
     ///
     /// # Errors
-    /// As [`RequestContext::relay_produce`].
+    /// As [`RequestContext::relay_produce`], or the broker has begun to shut down before the first call.
     pub fn write_next<'b>(
         &'b mut self,
         context: &'b RequestContext,
         patience: Duration,
     ) -> Boxed<'b, Result<Vec<Written>, Refusal>> {
         Box::pin(async move {
+            if self.running.is_none() {
+                self.running = Some(context.life.begin_write().ok_or(Refusal::ShuttingDown)?);
+            }
+
             let topic = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(self.topic.id))) };
             let (mut items, mut sent) = (Vec::new(), Vec::new());
             for (&partition, rest) in &mut self.batches {
                 let Some(mut batch) = rest.pop_front() else { continue };
-                let data = Some(v1::produce_item::Data::Batch(batch.finish()?));
+                let bytes = batch.finish(self.has_ids)?;
+                let data = Some(match &self.guard {
+                    Some(guard) => {
+                        v1::produce_item::Data::Guarded(v1::GuardedBatch { batch: bytes, ..guard.clone() })
+                    }
+                    None => v1::produce_item::Data::Batch(bytes),
+                });
                 items.push(v1::ProduceItem { topic: Some(topic.clone()), partition: Some(partition), data });
                 sent.push((partition, batch, rest));
             }
@@ -210,8 +267,12 @@ impl<'a> SplitWrite<'a> {
                 |it: &v1::ProduceResult| matches!(it.result, Some(v1::produce_result::Result::Receipt(_)));
             self.has_written |= response.results.iter().any(is_receipt);
             for (result, (partition, batch, rest)) in response.results.into_iter().zip(sent) {
+                let mut duplicates = Vec::new();
                 let base_offset = match result.result {
-                    Some(v1::produce_result::Result::Receipt(receipt)) => Ok(receipt.base_offset),
+                    Some(v1::produce_result::Result::Receipt(receipt)) => {
+                        duplicates = receipt.duplicates;
+                        Ok(receipt.base_offset)
+                    }
                     Some(v1::produce_result::Result::Error(error)) => Err(error),
                     None => Err(partition_error(&Refusal::UnknownOutcome)),
                 };
@@ -225,7 +286,7 @@ impl<'a> SplitWrite<'a> {
                 if base_offset.is_err() {
                     positions.extend(rest.drain(..).flat_map(|batch| batch.positions));
                 }
-                written.push(Written { partition, positions, base_offset });
+                written.push(Written { partition, positions, base_offset, duplicates });
             }
             Ok(written)
         })

@@ -136,6 +136,7 @@ async fn describe_topic(
         error: None,
         has_default_replicas: topic.has_default_replicas,
         key_index: None,
+        id_window_ms: topic.config.ids_since_ms.map(|_| topic.config.id_window_ms()),
     }
 }
 

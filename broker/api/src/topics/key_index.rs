@@ -1,12 +1,13 @@
 //! The state of a topic's key index, for the API and for people.
 
+use caudal_broker_keys::Subject;
 use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::Topic;
 use caudal_proto::v1;
 
 /// `None` unless the replica has opened an index.
 pub(crate) fn of_replica(view: &PartitionView) -> Option<v1::PartitionKeyIndex> {
-    let status = view.key_index()?.status(&*view.reader()?, view.state().epoch);
+    let status = view.index(Subject::Keys)?.status(&*view.reader()?, view.state().epoch);
     Some(v1::PartitionKeyIndex {
         indexed_to: status.indexed_to.0,
         bytes: status.bytes,

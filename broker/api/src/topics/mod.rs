@@ -13,6 +13,7 @@ pub use caudal_broker_base::ids::{PartitionId, TopicId};
 pub use caudal_broker_state::{
     Accepts, ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, MoveReason, PartitionPlacement, Pin,
     TOPIC_KEYS, Topic, TopicDefaults, TopicKey, TopicValues, Validation, is_key_setting,
+    is_maintained_setting,
 };
 
 pub use self::locate::{named as topic_ref, partition as partition_id, topic_id as topic_id_bytes};

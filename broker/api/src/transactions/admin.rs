@@ -1,8 +1,9 @@
 //! Lists, describes and aborts transactions, for operators.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{
@@ -21,20 +22,33 @@ impl RequestContext {
     /// # Errors
     /// This broker leads a coordinator partition that is not ready yet.
     pub async fn local_transactions(&self) -> Result<Vec<TransactionDescription>, Refusal> {
+        self.coordinated_transactions().await.map(|(all, _)| all)
+    }
+
+    /// Also returns the coordinator partitions that were listed. A majority has confirmed that this broker leads each.
+    pub(super) async fn coordinated_transactions(
+        &self,
+    ) -> Result<(Vec<TransactionDescription>, BTreeSet<PartitionId>), Refusal> {
+        let is_led = |home: &PartitionId| self.views.leader(*home).0 == self.views.node();
+        let mut homes: BTreeSet<PartitionId> = partitions(&self.views).into_iter().filter(is_led).collect();
         let mut all = Vec::new();
-        for home in
-            partitions(&self.views).into_iter().filter(|home| self.views.leader(*home).0 == self.views.node())
-        {
+        for (home, refusal) in self.shards.not_led(homes.clone()).await {
+            match refusal {
+                Refusal::NotLeader { .. } => homes.remove(&home),
+                refusal => return Err(refusal),
+            };
+        }
+        for home in homes.clone() {
             match self.shards.list_transactions(home).await {
                 Ok(GroupReply::Transaction(TransactionReply::Listed(listed))) => all.extend(listed),
                 Ok(_) => return Err(mismatched_reply()),
-                Err(Refusal::Group(GroupRefusal::NotCoordinator { .. })) => {}
+                Err(Refusal::Group(GroupRefusal::NotCoordinator { .. })) => _ = homes.remove(&home),
                 Err(refusal) => return Err(refusal),
             }
         }
         all.retain(|listed| self.may(Right::transactional_id(Operation::Describe, &listed.id)));
         all.sort_by(|one, other| one.id.cmp(&other.id));
-        Ok(all)
+        Ok((all, homes))
     }
 
     /// A transactional id, without the topics that the caller may not describe.

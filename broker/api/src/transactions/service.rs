@@ -34,6 +34,10 @@ impl RequestContext {
                 Some(leader) => self.call_broker(leader, methods::LIST_TRANSACTIONS, request).await?,
                 None => self.list_here(request).await?,
             };
+            if indexes.iter().any(|at| response.other_partitions.contains(&partitions[*at].partition)) {
+                return Err(Refusal::LeaderNotReady.into());
+            }
+
             // After an election, the response includes partitions that have been listed already.
             let mut by_home = vec![Vec::new(); partitions.len()];
             for one in response.transactions {
@@ -57,10 +61,12 @@ impl RequestContext {
         &self,
         request: v1::ListTransactionsRequest,
     ) -> Result<v1::ListTransactionsResponse, Refusal> {
-        let all = self.local_transactions().await?;
+        let (all, homes) = self.coordinated_transactions().await?;
         let wanted = all.iter().filter(|one| !request.unfinished_only || one.started_ms.is_some());
         let transactions = wanted.map(|one| self.description(one)).collect();
-        Ok(v1::ListTransactionsResponse { transactions, errors: Vec::new() })
+        let others = coordinators::partitions(&self.views).into_iter().filter(|home| !homes.contains(home));
+        let other_partitions = others.map(|home| home.partition).collect();
+        Ok(v1::ListTransactionsResponse { transactions, errors: Vec::new(), other_partitions })
     }
 
     /// [`RequestContext::describe_transaction`] on the id's coordinator.

@@ -1,7 +1,9 @@
 //! The settings of a topic, and the links to the changes that delete data.
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::topics::{ConfigSource, ConfigValue, Effect, TOPIC_KEYS, Topic, TopicKey};
+use caudal_broker_api::topics::{
+    ConfigSource, ConfigValue, Effect, TOPIC_KEYS, Topic, TopicKey, is_maintained_setting,
+};
 use caudal_display::duration::show_duration;
 use caudal_display::size::show_size;
 use maud::{Markup, html};
@@ -65,7 +67,7 @@ fn settings(call: &Call, topic: &Topic) -> Markup {
                 ConfigSource::Default => html! { span.faint { "Default" } },
             },
             html! {
-                @if may_edit && !matches!(key.effect, Effect::Only { .. }) {
+                @if may_edit && !matches!(key.effect, Effect::Only { .. }) && !is_maintained_setting(key.name) {
                     a href=(edit) aria-label={ "Edit " (key.name) } { "Edit" }
                 }
             },

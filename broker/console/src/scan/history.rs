@@ -116,7 +116,7 @@ fn size(record: &v1::Record) -> usize {
 
 /// The record as a fetch returns it, with its partition.
 fn convert(stored: v1::StoredRecord) -> Result<(i32, Record), batch::Error> {
-    let v1::Record { key, value, headers, timestamp_ms } = stored.record.unwrap_or_default();
+    let v1::Record { key, value, headers, timestamp_ms, .. } = stored.record.unwrap_or_default();
 
     // `Headers` can only be read from a batch.
     let mut builder = Builder::new();

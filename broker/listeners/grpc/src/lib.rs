@@ -24,7 +24,6 @@ mod gzip;
 mod in_order;
 mod in_steps;
 mod incoming;
-mod keyed_write;
 mod last_byte;
 pub mod limits;
 mod own_body;

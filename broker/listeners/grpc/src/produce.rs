@@ -26,7 +26,7 @@ pub(crate) async fn produce(request: Request<v1::ProduceRequest>) -> Reply<v1::P
 fn encoded_bytes(item: &v1::ProduceItem) -> usize {
     match &item.data {
         Some(v1::produce_item::Data::Records(records)) => records.encoded_len(),
-        Some(v1::produce_item::Data::Batch(_)) | None => 0,
+        Some(v1::produce_item::Data::Batch(_) | v1::produce_item::Data::Guarded(_)) | None => 0,
     }
 }
 

@@ -14,10 +14,11 @@ use std::sync::Arc;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{ClientConnection, Needs, Operation};
 use caudal_broker_api::errors::{check_count, shown};
-use caudal_broker_api::listener::{GrpcMethod, RestCall};
+use caudal_broker_api::listener::{GrpcMethod, Task};
+use caudal_proto::v1::Reason;
 use serde_json::{Value, json};
 use tonic::body::Body;
-use tonic::codegen::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
+use tonic::codegen::http::header::{CONNECTION, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
 use tonic::{Code, Status};
@@ -30,6 +31,29 @@ use crate::status::status;
 use crate::{METHODS, counted};
 
 const BEARER_CHALLENGE: &str = "Bearer realm=\"caudal\"";
+
+/// A request whose response is one JSON document.
+struct Call {
+    /// The counter, permissions and limits are those of a gRPC method.
+    counter: usize,
+    method: GrpcMethod,
+    serve: Handler,
+}
+
+/// Takes the caller's handle and the request's body.
+type Handler = Box<dyn FnOnce(RequestContext, Vec<u8>) -> Task<Result<Reply, Status>> + Send>;
+
+struct Reply {
+    json: Vec<u8>,
+    /// The version of the key after a conditional write.
+    version: Option<String>,
+}
+
+impl Reply {
+    fn plain(json: Vec<u8>) -> Reply {
+        Reply { json, version: None }
+    }
+}
 
 /// A web page can set gRPC's content type only after a preflight request, and none succeeds.
 pub(crate) fn is_not_grpc(request: &Request<Body>) -> bool {
@@ -71,16 +95,16 @@ async fn route(
     let ((head, mut body), since) = (request.into_parts(), context.clock().micros());
     let of_extension = || {
         let call = extensions.iter().find_map(|extension| extension.rest_call(&head))?;
-        extensions.route(&call.path).map(|route| (route.counter, route.method, call))
+        let route = extensions.route(&call.path)?;
+        let serve: Handler =
+            Box::new(|context, json| Box::pin(async { (call.serve)(context, json).await.map(Reply::plain) }));
+        Some(Call { counter: route.counter, method: route.method, serve })
     };
-    let own = records::call(&head).map(|(method, call)| (counted::method(&call.path), method, call));
-    let (counter, result) = match (KeyRead::of(&head), own.or_else(of_extension)) {
+    let (counter, result) = match (KeyRead::of(&head), records::call(&head).or_else(of_extension)) {
         (Some(read), _) => {
             (counted::method(read.method().path), Box::pin(serve_key_read(context, hosts, read, &head)).await)
         }
-        (None, Some((counter, method, call))) => {
-            (counter, serve(context, hosts, method, call, &head, &mut body).await.map(response))
-        }
+        (None, Some(call)) => (call.counter, serve(context, hosts, call, &head, &mut body).await),
         (None, None) => {
             let request = shown(&format!("{} {}", head.method, head.uri.path()));
             let advice = "this port serves gRPC, GET and POST /v1/topics/TOPIC/records, GET /v1/topics/TOPIC/keys/KEY, \
@@ -101,6 +125,13 @@ fn reject(context: &RequestContext, head: &Parts, status: &Status) -> Response<B
     let mut response = failure(status);
     let client = head.extensions.get::<Arc<ClientConnection>>();
     let Some((topic, client)) = records::posted_topic(head).zip(client) else { return response };
+    if response.status() == StatusCode::PRECONDITION_FAILED {
+        // A conflict is a normal result, so it is not logged.
+        let version = status.get_details_error_info().and_then(|mut info| info.metadata.remove("version"));
+        set_etag(&mut response, version.as_deref().filter(|version| !version.is_empty()));
+        return response;
+    }
+
     context.log_rejected_write(client, topic, response.status().as_u16(), status.message());
     // Without TLS, the client would reveal its password. A browser would remember it, and send it for any website.
     let may_offer_basic = client.is_encrypted() && browsers::sign_of_browser(&head.headers).is_none();
@@ -143,11 +174,10 @@ async fn serve_key_read(
 async fn serve(
     context: &RequestContext,
     hosts: &[String],
-    method: GrpcMethod,
-    call: RestCall,
+    Call { method, serve, .. }: Call,
     head: &Parts,
     body: &mut Body,
-) -> Result<Body, Status> {
+) -> Result<Response<Body>, Status> {
     let rejected = |refusal| status(&refusal);
     let (context, client) = begin(context, hosts, method.needs, head).await?;
     let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
@@ -159,9 +189,18 @@ async fn serve(
     if head.method == Method::GET || method.returns_records {
         slot.builds(0).await;
     }
-    let json = (call.serve)(context.clone(), json).await?;
+    let Reply { json, version } = serve(context.clone(), json).await?;
     slot.holds(0).map_err(rejected)?;
-    Ok(json_body(&context, client, json))
+
+    let mut response = response(json_body(&context, client, json));
+    set_etag(&mut response, version.as_deref());
+    Ok(response)
+}
+
+fn set_etag(response: &mut Response<Body>, version: Option<&str>) {
+    let Some(version) = version else { return };
+    let etag = HeaderValue::try_from(format!("\"{version}\"")).expect("invariant: a version is ASCII");
+    response.headers_mut().insert(ETAG, etag);
 }
 
 /// A body that counts against its client until it is sent.
@@ -192,7 +231,11 @@ fn response(json: Body) -> Response<Body> {
 
 /// An error in the format of Google's APIs, with its HTTP status.
 fn error_document(status: &Status) -> (StatusCode, Value) {
+    let info = status.get_details_error_info();
+    let is = |reason: Reason| info.as_ref().is_some_and(|info| info.reason == reason.as_str_name());
     let (code, name) = match status.code() {
+        _ if is(Reason::VersionConflict) => (StatusCode::PRECONDITION_FAILED, "ABORTED"),
+        _ if is(Reason::IdReused) => (StatusCode::UNPROCESSABLE_ENTITY, "ALREADY_EXISTS"),
         Code::InvalidArgument | Code::OutOfRange => (StatusCode::BAD_REQUEST, "INVALID_ARGUMENT"),
         Code::FailedPrecondition => (StatusCode::BAD_REQUEST, "FAILED_PRECONDITION"),
         Code::Unauthenticated => (StatusCode::UNAUTHORIZED, "UNAUTHENTICATED"),
@@ -206,7 +249,7 @@ fn error_document(status: &Status) -> (StatusCode, Value) {
         _ => (StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL"),
     };
     let mut error = json!({"code": code.as_u16(), "message": status.message(), "status": name});
-    if let Some(info) = status.get_details_error_info() {
+    if let Some(info) = info {
         error["details"] = json!([{
             "@type": "type.googleapis.com/google.rpc.ErrorInfo",
             "reason": info.reason,

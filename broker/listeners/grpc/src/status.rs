@@ -45,6 +45,7 @@ fn code(reason: Reason) -> Code {
         | Reason::MajorityIntact
         | Reason::OldBroker
         | Reason::ScanLimit
+        | Reason::CannotCheck
         | Reason::CannotRemoveNode
         | Reason::ProducerUnknown
         | Reason::ProducerFenced
@@ -64,7 +65,9 @@ fn code(reason: Reason) -> Code {
         | Reason::RemoteUnavailable
         | Reason::ShuttingDown
         | Reason::RebalanceUnderWay => Code::Unavailable,
-        Reason::TopicExists | Reason::UserExists | Reason::DuplicateSequence => Code::AlreadyExists,
+        Reason::TopicExists | Reason::UserExists | Reason::DuplicateSequence | Reason::IdReused => {
+            Code::AlreadyExists
+        }
         Reason::TlsRequired | Reason::NotAuthenticated => Code::Unauthenticated,
         Reason::NotAllowed | Reason::InternalTopic => Code::PermissionDenied,
 
@@ -86,7 +89,10 @@ fn code(reason: Reason) -> Code {
         Reason::DiskFull | Reason::Throttled | Reason::GroupFull => Code::ResourceExhausted,
         Reason::TimedOut => Code::DeadlineExceeded,
         Reason::Unspecified | Reason::Internal => Code::Internal,
-        Reason::UnknownMember | Reason::FencedMemberEpoch | Reason::FencedInstance => Code::Aborted,
+        Reason::UnknownMember
+        | Reason::FencedMemberEpoch
+        | Reason::FencedInstance
+        | Reason::VersionConflict => Code::Aborted,
     }
 }
 
@@ -159,3 +165,12 @@ pub(crate) fn status(refusal: &Refusal) -> Status {
 #[cfg(test)]
 #[path = "status_tests.rs"]
 mod tests;
+
+#[test]
+fn a_write_to_a_recreated_topic_is_never_a_client_error() {
+    let recreated = caudal_broker_api::errors::Refusal::UnknownTopicId { id: String::new() };
+    assert_eq!(
+        for_http_write(caudal_broker_api::errors::partition_error(&recreated)).code(),
+        Code::Unavailable
+    );
+}

@@ -56,6 +56,10 @@ fn samples() -> Vec<Refusal> {
         Refusal::ScanLimit { topic: "t".into(), limit: "10 s".into(), advice: "compact the topic" },
         Refusal::UnknownKey { topic: "t".into(), key: "k".into() },
         Refusal::KeyRequired { topic: "t".into(), record: 0, further: Vec::new() },
+        Refusal::VersionConflict { topic: "t".into(), version: "v".into() },
+        Refusal::IdReused { topic: "t".into(), id: "i".into() },
+        Refusal::CannotCheck { topic: "t".into(), what: "ids", why: "upgrade".into() },
+        Refusal::KeyInTransaction,
         Refusal::MisplacedKey {
             topic: "t".into(),
             record: 0,

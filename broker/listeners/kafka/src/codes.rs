@@ -27,6 +27,8 @@ pub(super) fn of_data(reason: Reason) -> ErrorCode {
         Reason::DeleteNotInPolicy | Reason::ImportMode | Reason::NotImporting | Reason::OffsetCommitted => {
             ErrorCode::POLICY_VIOLATION
         }
+        // Kafka's producers send neither ids nor conditions.
+        Reason::VersionConflict | Reason::IdReused | Reason::CannotCheck => ErrorCode::INVALID_RECORD,
         Reason::InvalidTimestamp => ErrorCode::INVALID_TIMESTAMP,
         Reason::ProducerUnknown => ErrorCode::UNKNOWN_PRODUCER_ID,
         Reason::ProducerFenced => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -143,7 +143,7 @@ async fn write(
 ) -> Result<()> {
     while !batches.is_finished() {
         let written = batches.write_next(&streams.context, streams.time_left()).await?.pop();
-        let Written { partition, positions, base_offset } = written.ok_or(Refusal::UnknownOutcome)?;
+        let Written { partition, positions, base_offset, .. } = written.ok_or(Refusal::UnknownOutcome)?;
         ids.extend(
             (base_offset?..)
                 .take(positions.len())

@@ -166,7 +166,11 @@ impl Put {
         Ok(batches)
     }
 
-    fn note(&mut self, generations: &Generations, Written { partition, positions, base_offset }: Written) {
+    fn note(
+        &mut self,
+        generations: &Generations,
+        Written { partition, positions, base_offset, .. }: Written,
+    ) {
         match base_offset.map_err(Error::from) {
             Ok(base_offset) => {
                 let shard = generations.newest().shards().start + partition as u64;

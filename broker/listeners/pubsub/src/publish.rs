@@ -39,7 +39,7 @@ pub(crate) async fn publish(
     while !batches.is_finished() {
         let left = patience.saturating_sub(Duration::from_micros(context.clock().micros() - since));
         let written = batches.write_next(context, left.min(Duration::from_millis(RELAY_MS))).await;
-        for Written { partition, positions, base_offset } in written.map_err(failed)? {
+        for Written { partition, positions, base_offset, .. } in written.map_err(failed)? {
             for (position, offset) in positions.into_iter().zip(base_offset.map_err(status::of)?..) {
                 message_ids[position] = message::id(partition, offset);
             }

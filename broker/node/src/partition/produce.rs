@@ -74,7 +74,13 @@ impl Partition {
     ) -> Result<Option<Receipt>, Refusal> {
         let repeated = self.judge_batch(now, &batch, shard)?;
         let Partition {
-            id, state: ReplicaState::OpenReplica(live), placement, config, rejected_batches, ..
+            id,
+            state: ReplicaState::OpenReplica(live),
+            placement,
+            config,
+            rejected_batches,
+            recent_writes,
+            ..
         } = self
         else {
             return Err(Refusal::LeaderNotReady);
@@ -94,7 +100,7 @@ impl Partition {
         }
         // Reserved only now: a refused or duplicate batch must not take disk space.
         live.reserve(*id, entry_bytes(batch.bytes.len()), RoomFor::Records, placement, disk)?;
-        let Batch { mut header, mut bytes, .. } = batch;
+        let Batch { mut header, mut bytes, marks, .. } = batch;
         if config.append_time {
             header.max_timestamp = live.replica.append_time(now.wall_ms);
             bytes = batch::date(bytes, header.max_timestamp);
@@ -107,6 +113,7 @@ impl Partition {
         let Entry { index, term, base_offset, append_time, .. } = entry;
         let appended =
             AppendedBatch { partition: *id, index, term, base_offset, count, append_time, duplicate: false };
+        recent_writes.note(term, live.replica.next_offset(), marks, live.high_watermark.committed());
         if let Some(frame) = ProducerFrame::of_entry(&entry) {
             rejected_batches.forget(frame.producer_id);
             live.producers.append(frame);
@@ -132,6 +139,9 @@ impl Partition {
         let live = self.writable()?;
         self.check_not_importing(shard)?;
         self.check_batch(now, batch)?;
+        if let Some(guard) = batch.marks.as_ref().and_then(|marks| marks.guard.as_ref()) {
+            self.recent_writes.check(live.replica.term(), guard)?;
+        }
         match live.repeated(self.id, &batch.header) {
             Ok(None) => {}
             Err(Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. })

@@ -1,11 +1,11 @@
 //! What requests can read of one partition without asking its shard.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId, Term};
-use caudal_broker_keys::KeyIndex;
+use caudal_broker_keys::{KeyIndex, Subject};
 use caudal_broker_log::{Reader, Visibility};
 use caudal_broker_node::Published;
 use caudal_broker_shard::follower_reads::Follower;
@@ -33,7 +33,7 @@ pub struct PartitionState {
     pub quarantined: bool,
 }
 
-/// The published state of one partition. Only its shard writes it, except for the key index.
+/// The published state of one partition. Only its shard writes it, except for the indexes and the time of conditions.
 pub struct PartitionView {
     pub id: PartitionId,
     /// The topic's name.
@@ -50,7 +50,10 @@ pub struct PartitionView {
     state: ArcSwap<PartitionState>,
     config: ArcSwap<TopicConfig>,
     reader: ArcSwapOption<Reader>,
-    key_index: ArcSwapOption<KeyIndex>,
+    /// By [`Subject`].
+    indexes: [ArcSwapOption<KeyIndex>; 2],
+    /// Until this monotonic time, the keys of all batches are hashed for conditional writes.
+    pub conditions_until_ms: AtomicU64,
     /// The waiting requests of each shard's connections.
     watchers: Box<[Watchers]>,
     /// The requests that wait for a repair, in the same way.
@@ -94,7 +97,8 @@ impl PartitionView {
             state: ArcSwap::from_pointee(state),
             config: ArcSwap::new(config),
             reader: ArcSwapOption::empty(),
-            key_index: ArcSwapOption::empty(),
+            indexes: Default::default(),
+            conditions_until_ms: AtomicU64::new(0),
             watchers: (0..shards).map(|_| Watchers::default()).collect(),
             waiting_for_repair: (0..shards).map(|_| Watchers::default()).collect(),
         }
@@ -189,13 +193,13 @@ impl PartitionView {
         self.reader.load_full()
     }
 
-    /// `None` unless the topic has a key index, and the indexer has opened it.
-    pub fn key_index(&self) -> Option<Arc<KeyIndex>> {
-        self.key_index.load_full()
+    /// `None` unless the topic has that index, and the indexer has opened it.
+    pub fn index(&self, subject: Subject) -> Option<Arc<KeyIndex>> {
+        self.indexes[subject as usize].load_full()
     }
 
-    pub(crate) fn set_key_index(&self, index: Option<Arc<KeyIndex>>) {
-        self.key_index.store(index);
+    pub(crate) fn set_index(&self, subject: Subject, index: Option<Arc<KeyIndex>>) {
+        self.indexes[subject as usize].store(index);
     }
 
     /// Takes in the state that the state machine published. Returns whether anything except offsets has changed.

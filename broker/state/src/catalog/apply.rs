@@ -13,7 +13,7 @@ use crate::command::{Alteration, Command, Growth, TopicSpec};
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
 use crate::topic_config::{
-    self, ConfigValue, TopicConfig, Values, check_against_replicas, key_index, tiering,
+    self, ConfigValue, TopicConfig, Values, check_against_replicas, ids, key_index, tiering,
 };
 
 impl Catalog {
@@ -148,8 +148,11 @@ impl Catalog {
         deltas: &mut Vec<Delta>,
     ) -> Result<Vec<ConfigChange>, Refusal> {
         let topic = self.still(&alteration.name, alteration.id)?;
-        let values = altered(&topic.values, &alteration.values);
+        let mut values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
+        if config.partitioner != topic.config.partitioner {
+            ids::remember_route(&topic, &mut values);
+        }
         tiering::check_change(&topic, &config)?;
         key_index::check_change(&topic, &config)?;
         self.check_applied_sizes(&config)?;
@@ -179,6 +182,7 @@ impl Catalog {
         self.check_room(&growth.partitions)?;
         self.check_nodes(&growth.partitions)?;
         let mut grown = Topic::clone(&topic);
+        ids::remember_route(&topic, &mut grown.values);
         grown.partitions.extend(self.number(growth.partitions, growth.pinned));
         let grown = Arc::new(grown);
         self.put(Arc::clone(&grown));
@@ -237,6 +241,10 @@ pub(super) fn existing(topic: &Topic, if_not_exists: bool) -> Result<CreatedTopi
 pub(super) fn altered(values: &Values, changes: &[(String, Option<ConfigValue>)]) -> Values {
     let mut altered = values.clone();
     for (key, value) in changes {
+        if ids::is_maintained_setting(key) {
+            value.iter().for_each(|value| ids::set_maintained(&mut altered, key, value));
+            continue;
+        }
         match value {
             Some(value) => altered.insert(key.clone(), value.clone()),
             None => altered.remove(key),

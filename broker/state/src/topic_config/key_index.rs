@@ -4,7 +4,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_proto::partitioner::Partitioner;
 
 use super::keys::{Accepts, TopicKey, acts_where_set};
-use super::{ConfigSource, ConfigValue, IMPORT_SOURCE, TopicConfig, Values, invalid, tiering};
+use super::{ConfigSource, ConfigValue, IMPORT_SOURCE, TopicConfig, Values, ids, invalid, tiering};
 use crate::level::KEY_SETTINGS_LEVEL;
 use crate::topic::Topic;
 
@@ -29,9 +29,12 @@ pub(super) const PARTITIONER: TopicKey = acts_where_set(
      Caudal's own clients and listeners follow it.",
 );
 
-/// Whether this is `key.index` or `key.partitioner`, which neither Kafka nor format level 4 knows.
+/// Whether this is a setting for keys or ids, which neither Kafka nor format level 4 knows.
 pub fn is_key_setting(name: &str) -> bool {
-    name == INDEX.name || name == PARTITIONER.name
+    name == INDEX.name
+        || name == PARTITIONER.name
+        || name == ids::WINDOW.name
+        || ids::is_maintained_setting(name)
 }
 
 /// The rejection of one of these settings by a cluster whose format level is too low.

@@ -2,7 +2,7 @@
 
 use caudal_proto::batch::Codec;
 
-use super::{Durability, TopicConfig, key_index, tiering, validation};
+use super::{Durability, TopicConfig, ids, key_index, tiering, validation};
 use crate::limits::{
     BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
 };
@@ -303,6 +303,9 @@ pub static KEYS: &[TopicKey] = &[
     ),
     key_index::INDEX,
     key_index::PARTITIONER,
+    ids::WINDOW,
+    ids::SINCE,
+    ids::ROUTES,
     validation::KEY,
     validation::VALUE,
     validation::SUBJECT,

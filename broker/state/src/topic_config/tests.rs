@@ -72,7 +72,7 @@ fn a_change_of_the_keys_needs_a_level() {
         };
         format!("{} {effect} {:?} {}", key.name, key.accepts, key.default).trim_end().to_owned()
     };
-    // `catalog/tests/key_index.rs` tests the level of the others.
+    // `catalog/tests/key_index.rs` and `ids.rs` test the level of the others.
     let of_floor = KEYS.iter().filter(|key| !key_index::is_key_setting(key.name));
     assert_eq!(of_floor.map(describe).collect::<Vec<_>>(), FLOOR.lines().collect::<Vec<_>>());
 }

@@ -164,6 +164,7 @@ impl Session {
 fn receipt(topic_id: Bytes, partition: i32, term: i32, written: &Written) -> wire::Receipt {
     let replica = wire::ReplicaRef { node_id: 0, replica_id: 9 };
     wire::Receipt {
+        duplicates: Vec::new(),
         topic_id,
         partition,
         base_offset: written.base_offset,

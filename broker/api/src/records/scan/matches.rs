@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_keys::Subject;
 use caudal_proto::batch::{self, Header, Record};
+use caudal_proto::record_id;
 use caudal_proto::v1::{self, ScanMode, StoredRecord};
 
 use crate::limits::{INFLATE_BYTES_MAX, SCAN_WINDOW_BYTES_MAX};
@@ -13,6 +15,7 @@ use crate::limits::{INFLATE_BYTES_MAX, SCAN_WINDOW_BYTES_MAX};
 /// The records that match. They are copies, so they do not keep their batches in memory.
 pub(super) struct Matches {
     mode: ScanMode,
+    subject: Subject,
     /// Empty means that every record matches.
     keys: Arc<BTreeSet<Bytes>>,
     /// The offsets whose records are collected. The range shrinks if they exceed `bytes_max`.
@@ -37,7 +40,7 @@ pub(super) struct Searched {
 
 impl Matches {
     pub(super) fn new(
-        mode: ScanMode,
+        (mode, subject): (ScanMode, Subject),
         keys: &Arc<BTreeSet<Bytes>>,
         offsets: Range<i64>,
         floor: i64,
@@ -45,6 +48,7 @@ impl Matches {
     ) -> Matches {
         Matches {
             mode,
+            subject,
             keys: Arc::clone(keys),
             offsets,
             floor,
@@ -68,29 +72,37 @@ impl Matches {
                 self.offsets.start = self.offsets.start.min(header.base_offset.max(self.floor));
             }
 
-            let records = batch::records(batch, INFLATE_BYTES_MAX)?;
             searched.batches += 1;
+            if !self.subject.may_be_in(&header) {
+                searched.bytes += batch.len();
+                continue;
+            }
+            let records = batch::records(batch, INFLATE_BYTES_MAX)?;
             searched.bytes += records.bytes().max(batch.len());
             for record in records {
                 let record = record?;
-                if self.wants(&record) {
-                    self.keep(copy(&record, header.leader_epoch));
+                let key = match self.subject {
+                    Subject::Keys => record.key.clone(),
+                    Subject::Ids => token(&record),
+                };
+                if self.wants(record.offset, key.as_ref()) {
+                    self.keep(key.as_deref().unwrap_or_default(), copy(&record, header.leader_epoch));
                 }
             }
         }
         Ok(searched)
     }
 
-    fn wants(&self, record: &Record) -> bool {
-        self.offsets.contains(&record.offset)
-            && (self.keys.is_empty() || record.key.as_ref().is_some_and(|key| self.keys.contains(key)))
+    fn wants(&self, offset: i64, key: Option<&Bytes>) -> bool {
+        self.offsets.contains(&offset)
+            && (self.keys.is_empty() || key.is_some_and(|key| self.keys.contains(key)))
     }
 
-    fn keep(&mut self, record: StoredRecord) {
+    fn keep(&mut self, key: &[u8], record: StoredRecord) {
         let next_offset = record.offset + 1;
         self.bytes += memory(&record);
         if self.mode == ScanMode::Latest {
-            let key = record.record.as_ref().and_then(|record| record.key.clone()).unwrap_or_default();
+            let key = self.keys.get(key).cloned().unwrap_or_default();
             self.bytes -= self.last_of_key.insert(key, record).as_ref().map_or(0, memory);
         } else {
             self.in_order.push_back(record);
@@ -113,10 +125,25 @@ impl Matches {
         self.bytes > self.bytes_max
     }
 
-    /// In offset order, or with [`ScanMode::Latest`] in key order.
+    /// In offset order. With [`ScanMode::Latest`], see [`Matches::into_latest`].
     pub(super) fn into_records(self) -> impl DoubleEndedIterator<Item = StoredRecord> {
-        self.in_order.into_iter().chain(self.last_of_key.into_values())
+        self.in_order.into_iter()
     }
+
+    pub(super) fn into_latest(self) -> BTreeMap<Bytes, StoredRecord> {
+        self.last_of_key
+    }
+}
+
+/// The value of a record's last header with this name.
+pub(crate) fn header(record: &Record, name: &str) -> Option<Bytes> {
+    let named = record.headers.iter().filter(|(key, _)| key == name.as_bytes());
+    named.last().map(|(_, value)| value.unwrap_or_default())
+}
+
+/// `None` if the record has no id.
+pub(crate) fn token(record: &Record) -> Option<Bytes> {
+    Some(record_id::token(record.key.as_deref(), &header(record, record_id::HEADER)?).into())
 }
 
 fn copy(record: &Record, leader_epoch: i32) -> StoredRecord {
@@ -130,8 +157,10 @@ fn copy(record: &Record, leader_epoch: i32) -> StoredRecord {
         value: copied(record.value.as_deref()),
         headers: headers.collect(),
         timestamp_ms: (record.timestamp >= 0).then_some(record.timestamp),
+        id: None,
     };
-    StoredRecord { offset: record.offset, leader_epoch, record: Some(contents), ..Default::default() }
+    let id = header(record, record_id::HEADER).map(|id| String::from_utf8_lossy(&id).into_owned());
+    StoredRecord { offset: record.offset, leader_epoch, record: Some(contents), id, ..Default::default() }
 }
 
 /// The memory of a record, approximately. It exceeds the record's size in a response.

@@ -4,6 +4,7 @@
 //! * Only committed records are returned.
 //! * A result never covers offsets that were not read: a scan that stops early reports where, or fails.
 
+mod lookup;
 mod matches;
 mod partition;
 
@@ -17,7 +18,9 @@ use caudal_broker_state::Quota;
 use caudal_proto::v1::{self, ScanMode};
 use tokio::time::{sleep, timeout};
 
-pub(crate) use self::matches::memory as record_memory;
+pub(super) use self::lookup::{find_ids, find_latest};
+pub(crate) use self::matches::{header, memory as record_memory, token};
+pub(super) use self::partition::Latest;
 use self::partition::PartitionScan;
 use super::{PartitionHandle, Watcher, list_offsets};
 use crate::RequestContext;
@@ -35,6 +38,8 @@ struct Budget {
     deadline_micros: u64,
     /// For the records of the response.
     response_bytes: usize,
+    /// Whether what it reads counts as fetched by the caller.
+    is_fetch: bool,
 }
 
 impl Budget {
@@ -49,6 +54,7 @@ impl Budget {
             scanned_bytes_max: requested.map_or(bytes_max, |bytes| bytes.min(bytes_max)),
             deadline_micros: context.clock.micros() + ms * 1000,
             response_bytes,
+            is_fetch: true,
         }
     }
 
@@ -111,7 +117,7 @@ impl RequestContext {
 
     /// Replaces the partitions that this broker may no longer lead with errors. The high watermarks of the others then include
     /// every write that was acknowledged before this call.
-    async fn reject_unconfirmed(&self, partitions: &mut [Result<PartitionHandle, Refusal>]) {
+    pub(super) async fn reject_unconfirmed(&self, partitions: &mut [Result<PartitionHandle, Refusal>]) {
         let reject = |partitions: &mut [Result<PartitionHandle, Refusal>],
                       refusals: BTreeMap<PartitionId, Refusal>| {
             for partition in partitions {
@@ -183,7 +189,7 @@ async fn scan_item(
                 return Ok(v1::ScanResult { needs_markers: true, ..scan.into_result(Vec::new(), None) });
             }
             ScanMode::Latest => match scan.latest(keys).await? {
-                Some(records) => (records, None),
+                Some(records) => (records.into_values().collect(), None),
                 // Each attempt uses the same budget, so this ends.
                 None => continue,
             },

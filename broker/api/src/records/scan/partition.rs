@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
-use caudal_broker_keys::{Order, Query, Step};
+use caudal_broker_keys::{Order, Query, Step, Subject};
 use caudal_broker_log::{ReadBatches, ReadLimit, Reader, Visibility};
 use caudal_broker_runtime::views::partition_view::PartitionView;
 use caudal_broker_state::TopicConfig;
@@ -26,6 +26,9 @@ use crate::records::{list_offsets, plain};
 
 type Keys = Arc<BTreeSet<Bytes>>;
 
+/// The last record of each key.
+pub(crate) type Latest = BTreeMap<Bytes, StoredRecord>;
+
 /// Records, and the offset at which the next scan continues.
 type Page = (Vec<StoredRecord>, Option<i64>);
 
@@ -35,6 +38,8 @@ pub(super) struct PartitionScan<'a> {
     view: &'a PartitionView,
     reader: Arc<Reader>,
     budget: &'a mut Budget,
+    /// What the keys of the scan are compared with.
+    subject: Subject,
     log_start: i64,
     last_stable: i64,
     high_watermark: i64,
@@ -58,6 +63,7 @@ impl<'a> PartitionScan<'a> {
             view,
             reader: view.reader().ok_or(Refusal::LeaderNotReady)?,
             budget,
+            subject: Subject::Keys,
             log_start: view.log_start().0,
             last_stable: view.last_stable().0,
             high_watermark: view.high_watermark().0,
@@ -88,17 +94,56 @@ impl<'a> PartitionScan<'a> {
         }
     }
 
+    /// Makes it a scan for the tokens of ids, within their window.
+    pub(super) fn of_ids(self) -> Result<PartitionScan<'a>, Refusal> {
+        let index = self.view.index(Subject::Ids).ok_or(Refusal::LeaderNotReady)?;
+        let log_start = self.log_start.max(index.first_offset(&self.reader).0);
+        Ok(PartitionScan { subject: Subject::Ids, log_start, ..self })
+    }
+
+    pub(super) fn high_watermark(&self) -> Offset {
+        Offset(self.high_watermark)
+    }
+
+    /// Whether any of the keys has a record in a transaction that [`PartitionScan::latest`] has found open.
+    pub(super) async fn has_open_record(&mut self, keys: &Keys) -> Result<bool, Refusal> {
+        let Some(mut from) = self.open_transactions.values().min().copied() else { return Ok(false) };
+        while from < self.high_watermark {
+            self.check_budget()?;
+            let mut read = self.read_log(from..self.high_watermark, Visibility::ALL).await?;
+            let is_open = |header: Header| self.was_open(&header) && !header.is_control();
+            read.batches.retain(|batch| Header::parse(batch).is_ok_and(is_open));
+
+            let matches = Matches::new(
+                (ScanMode::Latest, Subject::Keys),
+                keys,
+                from..self.high_watermark,
+                from,
+                usize::MAX,
+            );
+            let (matches, next) = self.search_all(matches, read).await?;
+            if matches.bytes > 0 {
+                return Ok(true);
+            }
+            from = Some(next).filter(|next| *next > from).ok_or(Refusal::LeaderNotReady)?;
+        }
+        Ok(false)
+    }
+
     pub(super) fn has_unfinished_transaction(&self) -> bool {
         self.last_stable < self.high_watermark
     }
 
     /// The last record of each key that has one, including tombstones. `None` if the scan must be repeated.
-    pub(super) async fn latest(&mut self, keys: &Keys) -> Result<Option<Vec<StoredRecord>>, Refusal> {
-        self.find_open_transactions().await?;
+    pub(super) async fn latest(&mut self, keys: &Keys) -> Result<Option<Latest>, Refusal> {
+        // Transactions have no ids.
+        if self.subject == Subject::Keys {
+            self.find_open_transactions().await?;
+        }
 
         let first_offset = self.log_start;
         let mut missing = Arc::clone(keys);
-        let mut records = Vec::new();
+        let mut records = Latest::new();
         let mut end = self.high_watermark;
         while end > self.log_start && !missing.is_empty() {
             self.check_budget()?;
@@ -109,17 +154,16 @@ impl<'a> PartitionScan<'a> {
 
             end = matches.offsets.start;
             self.budget.response_bytes -= matches.bytes;
-            for record in matches.into_records() {
-                let key = record.record.as_ref().and_then(|record| record.key.as_ref());
-                key.inspect(|key| _ = Arc::make_mut(&mut missing).remove(*key));
-                records.push(record);
+            for (key, record) in matches.into_latest() {
+                Arc::make_mut(&mut missing).remove(&key);
+                records.insert(key, record);
             }
         }
 
         // Compaction or retention may have removed a key's record after a newer one was written, which this scan does not cover.
         let is_trimmed = !missing.is_empty() && self.log_start.max(self.view.log_start().0) > first_offset;
         if is_trimmed || self.reader.superseded_to().0 > self.high_watermark {
-            self.budget.response_bytes += records.iter().map(super::record_memory).sum::<usize>();
+            self.budget.response_bytes += records.values().map(super::record_memory).sum::<usize>();
             self.budget.scanned_bytes += SCAN_READ_BYTES;
             return self.check_budget().map(|()| None);
         }
@@ -165,7 +209,8 @@ impl<'a> PartitionScan<'a> {
         }
 
         let offsets = start..end.unwrap_or(i64::MAX).min(self.last_stable).max(start);
-        let mut matches = Matches::new(ScanMode::Forward, keys, offsets, start, self.budget.response_bytes);
+        let mut matches =
+            Matches::new((ScanMode::Forward, self.subject), keys, offsets, start, self.budget.response_bytes);
         let mut from = start;
         while from < matches.offsets.end && !self.budget.is_spent(self.context) {
             // The index can end a step in the middle of a batch.
@@ -211,7 +256,7 @@ impl<'a> PartitionScan<'a> {
     }
 
     async fn consult_index(&self, order: Order, keys: &Keys, offsets: Range<i64>) -> Result<Step, Refusal> {
-        let Some(index) = self.view.key_index().filter(|_| !keys.is_empty()) else {
+        let Some(index) = self.view.index(self.subject).filter(|_| !keys.is_empty()) else {
             return Ok(Step::Unindexed(offsets));
         };
 
@@ -227,8 +272,13 @@ impl<'a> PartitionScan<'a> {
         let order = if mode == ScanMode::Latest { Order::Latest } else { Order::Backward };
         match self.consult_index(order, keys, self.log_start..end).await? {
             Step::Searched { offsets, batches, read_bytes } => {
-                let matches =
-                    Matches::new(mode, keys, offsets.clone(), offsets.start, self.budget.response_bytes);
+                let matches = Matches::new(
+                    (mode, self.subject),
+                    keys,
+                    offsets.clone(),
+                    offsets.start,
+                    self.budget.response_bytes,
+                );
                 Ok(self.search(matches, as_read(batches, end, read_bytes)).await?.0)
             }
             Step::Unindexed(offsets) => self.search_window(mode, keys, offsets).await,
@@ -248,7 +298,8 @@ impl<'a> PartitionScan<'a> {
             let offsets = end.saturating_sub(self.window_offsets).max(floor).min(end)..end;
             let scanned_before = self.budget.scanned_bytes;
             let mut from = offsets.start;
-            let mut matches = Matches::new(mode, keys, offsets, floor, self.budget.response_bytes);
+            let mut matches =
+                Matches::new((mode, self.subject), keys, offsets, floor, self.budget.response_bytes);
             while from < matches.offsets.end {
                 if self.budget.scanned_bytes - scanned_before > SCAN_WINDOW_BYTES_MAX {
                     // The window has grown across offsets without records, and now includes too many.
@@ -257,6 +308,10 @@ impl<'a> PartitionScan<'a> {
                 }
                 match self.read_committed(from, self.high_watermark).await {
                     Ok(read) => (matches, from) = self.search(matches, read).await?,
+                    // Those records are gone, so their retries are new.
+                    Err(Refusal::LossAccepted { last, .. }) if self.subject == Subject::Ids => {
+                        from = from.max(last.0) + 1
+                    }
                     Err(refusal) => {
                         self.exclude_unreadable(from..end, refusal)?;
                         continue 'window;
@@ -290,19 +345,29 @@ impl<'a> PartitionScan<'a> {
         Ok(())
     }
 
-    /// Adds the records of a read to `matches`. Also returns the offset of the next read.
-    async fn search(&mut self, mut matches: Matches, read: ReadBatches) -> Result<(Matches, i64), Refusal> {
-        let mut batches = read.batches;
+    /// As [`PartitionScan::search_all`], without the transactions that were open.
+    async fn search(&mut self, matches: Matches, mut read: ReadBatches) -> Result<(Matches, i64), Refusal> {
         if !self.open_transactions.is_empty() {
-            batches.retain(|batch| !Header::parse(batch).is_ok_and(|header| self.was_open(&header)));
+            read.batches.retain(|batch| !Header::parse(batch).is_ok_and(|header| self.was_open(&header)));
         }
+        self.search_all(matches, read).await
+    }
 
+    /// Adds the records of a read to `matches`. Also returns the offset of the next read.
+    async fn search_all(
+        &mut self,
+        mut matches: Matches,
+        read: ReadBatches,
+    ) -> Result<(Matches, i64), Refusal> {
+        let batches = read.batches;
         let is_quick = plain::is_quick(&batches);
         let search = move || matches.search(&batches).map(|searched| (matches, batches, searched));
         let (matches, batches, searched) =
             if is_quick { search()? } else { self.context.offload(search).await?? };
 
-        self.context.note_fetched(self.view, &batches[..searched.batches]);
+        if self.budget.is_fetch {
+            self.context.note_fetched(self.view, &batches[..searched.batches]);
+        }
         self.budget.scanned_bytes += searched.bytes + read.omitted_bytes;
         Ok((matches, searched.stopped_at.unwrap_or(read.next_offset.0)))
     }

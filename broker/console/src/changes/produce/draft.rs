@@ -103,6 +103,7 @@ impl Draft {
         });
         let headers = headers.collect::<Result<_, _>>()?;
         Ok(Draft(v1::Record {
+            id: None,
             key: encoded::key(form)?,
             value: value.transpose()?,
             headers,
@@ -181,7 +182,7 @@ mod tests {
                 ("headers", &form.headers), ("headers_format", form.headers_format),
             ]);
             let headers = headers.into_iter().map(|(key, value)| v1::RecordHeader { key, value }).collect();
-            prop_assert_eq!(draft, Ok(Draft(v1::Record { key, value, headers, timestamp_ms: None })));
+            prop_assert_eq!(draft, Ok(Draft(v1::Record { key, value, headers, timestamp_ms: None, id: None })));
         }
     }
 

@@ -1,9 +1,11 @@
 //! `POST` and `GET /v1/topics/TOPIC/records`: writes and reads JSON, as `Produce` and `Fetch` do for gRPC clients.
 
 mod by_key;
+mod condition;
 mod documents;
 mod events;
 mod headers;
+mod idempotency_key;
 mod json;
 mod prepared;
 mod read;
@@ -15,7 +17,7 @@ use std::str::FromStr;
 
 use caudal_broker_api::access::{Needs, Operation};
 use caudal_broker_api::errors::{Failed, Refusal, invalid, shown};
-use caudal_broker_api::listener::{GrpcMethod, RestCall, RestHandler};
+use caudal_broker_api::listener::GrpcMethod;
 use caudal_proto::methods;
 use tonic::Status;
 use tonic::codegen::http::Method;
@@ -23,6 +25,9 @@ use tonic::codegen::http::request::Parts;
 
 pub(super) use self::by_key::KeyRead;
 use self::request::Request;
+pub(super) use self::write::response as write_response;
+use super::{Call, Handler, Reply};
+use crate::counted;
 use crate::limits::{HTTP_POST_BYTES_MAX, JSON_GROWTH};
 use crate::status::for_http;
 
@@ -36,13 +41,13 @@ pub(super) fn posted_topic(head: &Parts) -> Option<&str> {
 }
 
 /// `None` if the request is for another route.
-pub(super) fn call(head: &Parts) -> Option<(GrpcMethod, RestCall)> {
+pub(super) fn call(head: &Parts) -> Option<Call> {
     let topic = topic(head)?;
-    let (method, operation, serve): (_, _, RestHandler) = match head.method {
+    let (method, operation, serve): (_, _, Handler) = match head.method {
         Method::POST => {
             // An error is reported only after the login.
             let request = Request::parse(topic, head);
-            let serve: RestHandler = Box::new(|context, body| {
+            let serve: Handler = Box::new(|context, body| {
                 Box::pin(async move { write::serve(context, request.map_err(failed)?, body).await })
             });
             (methods::PRODUCE.info, Operation::Write, serve)
@@ -53,14 +58,16 @@ pub(super) fn call(head: &Parts) -> Option<(GrpcMethod, RestCall)> {
             (
                 methods::FETCH.info,
                 Operation::Read,
-                Box::new(|context, _| Box::pin(read::serve(context, topic, query))),
+                Box::new(|context, _| {
+                    Box::pin(async { read::serve(context, topic, query).await.map(Reply::plain) })
+                }),
             )
         }
         _ => return None,
     };
     let request_bytes_max = HTTP_POST_BYTES_MAX / JSON_GROWTH;
     let guard = GrpcMethod { needs: Needs::Topic(operation), request_bytes_max, returns_records: false };
-    Some((guard, RestCall { path: method.path.to_owned(), serve }))
+    Some(Call { counter: counted::method(method.path), method: guard, serve })
 }
 
 fn failed(failed: impl Into<Failed>) -> Status {

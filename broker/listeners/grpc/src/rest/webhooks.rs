@@ -3,7 +3,6 @@
 //! The checks against browsers do not apply: a web page cannot sign, and no other credential counts here.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
@@ -11,15 +10,15 @@ use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error, 
 use caudal_broker_api::webhooks::{Endpoint, Sender, SignedDelivery};
 use caudal_proto::methods;
 use http_body::Body as _;
-use serde_json::json;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Method, Request, Response, Version};
 
+use super::records::write_response;
 use super::{body, failure, header, response};
 use crate::counted;
-use crate::limits::{HTTP2_HEADERS_BYTES_MAX, RELAY_MS};
+use crate::limits::HTTP2_HEADERS_BYTES_MAX;
 use crate::status::for_http_write;
 
 const PREFIX: &str = "/v1/webhooks/";
@@ -50,12 +49,12 @@ async fn serve(context: &RequestContext, head: &Parts, body: &mut Body) -> Resul
         return Err(Status::not_found(format!("this broker has no webhook endpoint {:?}", shown(name))));
     };
     let (sender, stored) = match receive(context, client, endpoint, head, body).await {
-        Ok(delivery) => (Sender::Verified, delivery.store(client, Duration::from_millis(RELAY_MS)).await),
+        Ok(delivery) => (Sender::Verified, delivery.store(client).await),
         Err(refusal) => (Sender::Unverified, Err(partition_error(&refusal))),
     };
     context.report_delivery(client, endpoint, sender, stored.as_ref().err());
-    let (partition, offset) = stored.map_err(for_http_write)?;
-    Ok(Body::new(format!("{}\n", json!({"records": [{"partition": partition, "offset": offset}]}))))
+    let stored = stored.map_err(for_http_write)?;
+    Ok(Body::new(write_response(context, &stored, None).await))
 }
 
 /// Reads the body if the headers are acceptable, and verifies the signature.

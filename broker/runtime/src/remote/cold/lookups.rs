@@ -18,6 +18,8 @@ pub enum Lookup {
     /// The first record with the largest timestamp.
     Newest,
     EndOfTerm(Term),
+    /// The start of the first object that has a batch which was appended at or after this time.
+    AppendedSince(i64),
 }
 
 /// An offset with its timestamp. For [`Lookup::EndOfTerm`], with the newest term up to the requested one.
@@ -33,6 +35,10 @@ impl History {
         let History { head, log_start, .. } = *self;
         match lookup {
             Lookup::Since(timestamp) => objects.offset_for_time(&head, log_start, timestamp),
+            Lookup::AppendedSince(time) => {
+                let point = objects.retention_point(&head, log_start, Some(time), None)?;
+                Ok(point.oldest_append_time.map(|appended| (point.log_start, appended)))
+            }
             Lookup::Newest => objects.newest_record(&head, log_start),
             Lookup::EndOfTerm(term) => Ok(objects
                 .end_of_term(&head, log_start, term)?
@@ -54,6 +60,7 @@ impl Cold {
         let may_match = |History { head, .. }: &History| match lookup {
             Lookup::Since(timestamp) => timestamp <= head.link.max_timestamp,
             Lookup::EndOfTerm(term) => term < head.link.term,
+            Lookup::AppendedSince(time) => time <= head.link.append_time,
             Lookup::Newest => true,
         };
         let (cold, history) = (Arc::clone(self), History::cold_from(reader, Offset(0)).filter(may_match));

@@ -14,14 +14,13 @@ use percent_encoding::percent_decode_str;
 use serde_json::json;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::header::ETAG;
 use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{HeaderValue, Method, Response, StatusCode};
+use tonic::codegen::http::{Method, Response, StatusCode};
 
 use super::json::{Entry, Writer};
 use super::{Query, events, failed, read};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HISTORY_MS};
-use crate::rest::{header, json_body, response};
+use crate::rest::{header, json_body, response, set_etag};
 use crate::status::for_http;
 
 /// A request, with the name of its topic.
@@ -90,7 +89,8 @@ async fn latest(
         || Refusal::UnknownKey { topic: name.to_owned(), key: shown(&String::from_utf8_lossy(&key)) };
     let latest = latest.ok_or_else(|| failed(unknown()))?;
 
-    let etag = format!("\"{}\"", latest.version);
+    let version = latest.version.clone();
+    let etag = format!("\"{version}\"");
     let mut known = header(&head.headers, "if-none-match").split(',').map(str::trim);
     let mut response = if known.any(|tag| tag == "*" || tag.trim_start_matches("W/") == etag) {
         let mut unchanged = response(Body::empty());
@@ -105,7 +105,7 @@ async fn latest(
         response(json_body(context, client, document))
     };
 
-    response.headers_mut().insert(ETAG, HeaderValue::try_from(etag).expect("invariant: a version is ASCII"));
+    set_etag(&mut response, Some(&version));
     Ok(response)
 }
 

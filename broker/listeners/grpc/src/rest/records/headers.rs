@@ -10,7 +10,7 @@ pub(super) type Header = (String, Vec<u8>);
 
 pub(super) const CONTENT_TYPE: &str = "content-type";
 
-/// Consumers recognize a repeated request by the first. The others are W3C's and Zipkin's trace context.
+/// Consumers can pass the first on to the services that they call. The others are W3C's and Zipkin's trace context.
 const ALWAYS_KEPT: [&str; 5] = ["idempotency-key", "traceparent", "tracestate", "baggage", "b3"];
 
 /// A header whose name contains one of these is never stored: everybody who may read the topic could log in with it.

@@ -6,7 +6,7 @@ use caudal_broker_api::schemas::RecordReader;
 use caudal_broker_api::topics::Topic;
 use caudal_display::json_text::embeddable;
 use caudal_display::record::Document;
-use caudal_proto::{batch, v1};
+use caudal_proto::{batch, record_id, v1};
 use caudal_schema::{JsonForm, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ impl Entry {
     }
 
     pub(super) fn stored(stored: v1::StoredRecord) -> Entry {
-        let v1::Record { key, value, headers, timestamp_ms } = stored.record.unwrap_or_default();
+        let v1::Record { key, value, headers, timestamp_ms, .. } = stored.record.unwrap_or_default();
         Entry {
             partition: stored.partition,
             offset: stored.offset,
@@ -53,10 +53,14 @@ impl Entry {
         length(&self.key) + length(&self.value) + headers.sum::<usize>()
     }
 
+    /// The value of the last header with this name.
+    fn header(&self, name: &str) -> Option<&[u8]> {
+        self.headers.iter().rfind(|(it, _)| *it == name.as_bytes())?.1.as_deref()
+    }
+
     fn parts(&self) -> [Option<Part<'_>>; 2] {
-        let header = |name: &str| self.headers.iter().rfind(|(it, _)| *it == name.as_bytes())?.1.as_deref();
         [(&self.key, KEY_SCHEMA_HEADER), (&self.value, VALUE_SCHEMA_HEADER)]
-            .map(|(bytes, name)| Some((bytes.as_deref()?, header(name))))
+            .map(|(bytes, name)| Some((bytes.as_deref()?, self.header(name))))
     }
 }
 
@@ -107,6 +111,9 @@ impl Writer {
         Document::new((&self.topic, entry.partition, entry.offset), entry.timestamp, stored, headers)
             .write([key.as_deref(), value.as_deref()], out)
             .expect("invariant: a document has only text and numbers");
+        if let Some(id) = entry.header(record_id::HEADER).and_then(|id| str::from_utf8(id).ok()) {
+            add_field("id", &json!(id), out);
+        }
         if let Some(version) = &entry.version {
             add_field("version", &json!(version), out);
         }

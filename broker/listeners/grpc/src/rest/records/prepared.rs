@@ -1,18 +1,18 @@
-//! Finds the keys and the values of a request's records, and charges their memory before any batch is built.
+//! Finds the keys, values and ids of a request's records, and charges their memory before any batch is built.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_broker_api::budget::RequestSlot;
 use caudal_broker_api::errors::{Refusal, invalid, shown};
-use caudal_broker_api::relay::NewRecord;
+use caudal_broker_api::relay::{HeaderRef, NewRecord, RecordId, Records, invalid_record};
 use caudal_broker_api::schemas::{SubjectWriter, TopicWriters};
+use caudal_proto::record_id;
 use caudal_schema::{Invalid, Layout};
 
 use super::documents;
 use super::headers::{CONTENT_TYPE, Header};
-use super::request::{Format, Key, Request};
-use crate::keyed_write::{HeaderRef, Records, invalid_record};
+use super::request::{Format, IdSource, Key, Request};
 use crate::limits::{HTTP_EXPANDED_BYTES_MAX, HTTP_RECORD_BYTES, HTTP_STEP_BYTES};
 
 /// The lengths of a header's name and value in a batch.
@@ -22,6 +22,7 @@ const HEADER_OVERHEAD_BYTES: usize = 6;
 pub(super) struct Prepared {
     values: Slices,
     keys: Keys,
+    ids: Option<Ids>,
     headers: Vec<Header>,
 }
 
@@ -37,10 +38,22 @@ enum Keys {
     PerRecord(Slices),
 }
 
+struct Ids {
+    ids: Slices,
+    /// Those of the values as they were sent, if a schema encodes them: a retry may be encoded with a later version.
+    digests: Option<Slices>,
+    /// Sends all records without a key to one partition, so that they keep their order.
+    route: Option<String>,
+}
+
 impl Slices {
     fn get(&self, position: usize) -> &[u8] {
         let Range { start, end } = self.ranges[position];
         &self.buffer[start as usize..end as usize]
+    }
+
+    fn text(&self, position: usize) -> &str {
+        str::from_utf8(self.get(position)).expect("invariant: ids and digests are text")
     }
 
     fn push(&mut self, bytes: &[u8]) {
@@ -59,7 +72,7 @@ impl Prepared {
         writers: &TopicWriters,
         slot: Option<Arc<RequestSlot>>,
     ) -> Result<Prepared, Refusal> {
-        let Request { format, key, mut headers, .. } = request;
+        let Request { format, key, ids, mut headers, .. } = request;
         let ranges = match format {
             Format::Documents(content) => {
                 documents::split(&body, content).map_err(|why| invalid("body", why))?
@@ -88,19 +101,57 @@ impl Prepared {
         memory.add(documents.ranges.len() * repeated_bytes + copied_bytes)?;
 
         let keys = match &key {
-            Key::Field(name) => Keys::PerRecord(convert(&documents, &mut memory, |json, out| {
+            Key::Field(name) => Keys::PerRecord(convert(&documents, &mut memory, |_, json, out| {
                 find_key(json, name, writers, out)
             })?),
             Key::None | Key::Shared(_) => Keys::Shared(shared_key),
         };
+        let is_encoded = writers.value.is_some();
+        let ids = ids.map(|source| Ids::new(&source, &documents, is_encoded, &mut memory)).transpose()?;
         let values = match &writers.value {
-            Some(subject) => convert(&documents, &mut memory, |json, out| {
+            Some(subject) => convert(&documents, &mut memory, |_, json, out| {
                 *out = subject.writer.encode(json).map_err(|why| mismatch("value", subject, &why))?;
                 Ok(())
             })?,
             None => documents,
         };
-        Ok(Prepared { values, keys, headers })
+        Ok(Prepared { values, keys, ids, headers })
+    }
+}
+
+impl Ids {
+    fn new(
+        source: &IdSource,
+        documents: &Slices,
+        is_encoded: bool,
+        memory: &mut Memory,
+    ) -> Result<Ids, Refusal> {
+        let ids = convert(documents, memory, |position, json, out| {
+            *out = match source {
+                IdSource::Request(prefix) => prefix.id(position).into_bytes(),
+                IdSource::Field(name) => {
+                    documents::text(find(json, "id_field", name)?)?.into_owned().into_bytes()
+                }
+            };
+            Ok(())
+        })?;
+
+        let digest = |_, json: &[u8], out: &mut Vec<u8>| {
+            *out = record_id::digest(Some(json)).into_bytes();
+            Ok(())
+        };
+        let digests = is_encoded.then(|| convert(documents, memory, digest)).transpose()?;
+        let route = match source {
+            IdSource::Request(prefix) => Some(prefix.as_str().to_owned()),
+            IdSource::Field(_) => None,
+        };
+        Ok(Ids { ids, digests, route })
+    }
+
+    fn get(&self, position: usize) -> RecordId<'_> {
+        let id = self.ids.text(position);
+        let digest = self.digests.as_ref().map(|digests| digests.text(position));
+        RecordId { id, digest, route: self.route.as_deref().unwrap_or(id) }
     }
 }
 
@@ -119,7 +170,8 @@ impl Records for Prepared {
             Keys::PerRecord(keys) => Some(keys.get(position)),
         };
         let headers = self.headers.iter().map(|(name, value)| (name.as_str(), Some(value.as_slice())));
-        NewRecord { timestamp_ms: None, key, value: Some(self.values.get(position)), headers }
+        let id = self.ids.as_ref().map(|ids| ids.get(position));
+        NewRecord { timestamp_ms: None, key, value: Some(self.values.get(position)), headers, id }
     }
 }
 
@@ -144,17 +196,18 @@ impl Memory {
     }
 }
 
-/// Derives a key or a value from each document. A schema's defaults can make it far larger than the document.
+/// Derives a key, a value or an id from each document and its position. A schema's defaults can make it far larger than the document.
 fn convert(
     documents: &Slices,
     memory: &mut Memory,
-    derive: impl Fn(&[u8], &mut Vec<u8>) -> Result<(), String>,
+    derive: impl Fn(usize, &[u8], &mut Vec<u8>) -> Result<(), String>,
 ) -> Result<Slices, Refusal> {
     let mut all = Slices::default();
     let mut derived = Vec::new();
     for position in 0..documents.ranges.len() {
         derived.clear();
-        derive(documents.get(position), &mut derived).map_err(|why| invalid_record(position, why))?;
+        derive(position, documents.get(position), &mut derived)
+            .map_err(|why| invalid_record(position, why))?;
         // It is in memory twice: here, and in its batch.
         memory.add(2 * derived.len())?;
         all.push(&derived);
@@ -162,9 +215,14 @@ fn convert(
     Ok(all)
 }
 
-fn find_key(document: &[u8], name: &str, writers: &TopicWriters, key: &mut Vec<u8>) -> Result<(), String> {
+/// The JSON of the field that `parameter` names.
+fn find<'a>(document: &'a [u8], parameter: &str, name: &str) -> Result<&'a str, String> {
     let field = str::from_utf8(document).ok().and_then(|document| documents::field(document, name));
-    let field = field.ok_or_else(|| format!("its key_field {:?} is missing or null", shown(name)))?;
+    field.ok_or_else(|| format!("its {parameter} {:?} is missing or null", shown(name)))
+}
+
+fn find_key(document: &[u8], name: &str, writers: &TopicWriters, key: &mut Vec<u8>) -> Result<(), String> {
+    let field = find(document, "key_field", name)?;
     match &writers.key {
         Some(subject) => *key = encode_key(subject, field)?,
         None => key.extend_from_slice(documents::text(field)?.as_bytes()),

@@ -1,12 +1,14 @@
 //! What the query and the headers of a POST request say about its records.
 
 use caudal_broker_api::errors::{Refusal, invalid};
+use caudal_broker_api::relay::Condition;
 use caudal_proto::delay::{self, DELIVER_AT};
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::request::Parts;
 
-use super::Query;
 use super::headers::{self, CONTENT_TYPE, Header};
+use super::idempotency_key::IdPrefix;
+use super::{Query, condition};
 use crate::rest::browsers::{Content, has_media_type};
 
 const EVENT: &str = "application/cloudevents+json";
@@ -31,10 +33,20 @@ pub(super) enum Key {
     Field(String),
 }
 
+/// Where the records get their ids from.
+pub(super) enum IdSource {
+    /// The request's `Idempotency-Key`.
+    Request(IdPrefix),
+    /// The name or the path of a field in each record.
+    Field(String),
+}
+
 pub(super) struct Request {
     pub(super) topic: String,
     pub(super) format: Format,
     pub(super) key: Key,
+    pub(super) ids: Option<IdSource>,
+    pub(super) condition: Option<Condition>,
     pub(super) partition: Option<i32>,
     /// The headers of each record.
     pub(super) headers: Vec<Header>,
@@ -44,7 +56,7 @@ pub(super) struct Request {
 
 impl Request {
     pub(super) fn parse(topic: &str, head: &Parts) -> Result<Request, Refusal> {
-        let known = ["key", "key_field", "partition", "headers", "raw", "deliver_at"];
+        let known = ["key", "key_field", "id_field", "partition", "headers", "raw", "deliver_at"];
         let query = Query::parse(head.uri.query().unwrap_or_default(), &known)?;
         let key = match (query.text("key"), query.text("key_field")) {
             (None, None) => Key::None,
@@ -52,6 +64,15 @@ impl Request {
             (None, Some(field)) => Key::Field(field.to_owned()),
             (Some(_), Some(_)) => return Err(invalid("query", "key and key_field exclude each other")),
         };
+        let ids = match query.text("id_field") {
+            Some(field) => Some(IdSource::Field(field.to_owned())),
+            None => IdPrefix::of(&head.headers).map(IdSource::Request),
+        };
+        let condition = condition::parse(&head.headers)?;
+        if condition.is_some() && matches!(key, Key::None) {
+            return Err(invalid("query", "a conditional write needs a key: pass key or key_field"));
+        }
+
         let format = format(&query, &head.headers)?;
         let listed = query.text("headers").unwrap_or_default();
         let mut headers = headers::select(&head.headers, listed, content_type(format, &head.headers))?;
@@ -62,7 +83,7 @@ impl Request {
             headers.push((DELIVER_AT.to_owned(), value.into_bytes()));
         }
         let partition = query.number("partition")?;
-        Ok(Request { topic: topic.to_owned(), format, key, partition, headers, is_delayed })
+        Ok(Request { topic: topic.to_owned(), format, key, ids, condition, partition, headers, is_delayed })
     }
 }
 
