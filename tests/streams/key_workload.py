@@ -54,19 +54,11 @@ class KeyWorkload:
         self.readers = [self.start_client("read", topic) for topic in TOPICS for _ in range(READERS)]
 
     def wait_for_indexes(self) -> None:
-        def is_active(topic: str) -> bool:
-            code, out, _ = self.load.admin.run("topic", "describe", topic, "--output", "json")
-            return code == 0 and bool(json.loads(out)["topics"][0]["key_index"]["active"])
-
-        self.load.wait("the indexes are active", lambda: all(map(is_active, TOPICS)))
+        self.load.wait_for_indexes(list(TOPICS))
 
     def lead_all(self, broker: Broker) -> None:
         """Only leaders use their index for a get."""
-
-        def leads(topic: str, partition: int) -> bool:
-            return self.load.admin.run("cluster", "transfer-leader", f"{topic}:{partition}", "--to", str(broker.node))[0] == 0
-
-        self.load.wait(f"broker {broker.node} leads", lambda: all(leads(topic, number) for topic in TOPICS for number in range(PARTITIONS)))
+        self.load.lead_all(broker, dict.fromkeys(TOPICS, PARTITIONS))
 
     def hot_keys(self, topic: str, partition: int) -> list[str]:
         [writer] = [writer for writer in self.writers if writer.options["topic"] == topic]

@@ -3,7 +3,8 @@
 usage: python3 -m tests.streams.main CAUDAL [STEP…]
 
 The steps are those of `steps.py`, which share one cluster, and `mixed`, which has its own with two brokers of the previous release.
-`keys` has its own too, and reads by key through the faults of `key_steps.py`. It runs only if it is named.
+`keys` and `ids` have their own too, and run only if they are named. `keys` reads by key through the faults of `key_steps.py`. `ids`
+sends CAUDAL_PAYMENTS (100,000) payments with ids, and increments a counter conditionally, through those of `id_steps.py`.
 `run.sh` installs the libraries and generates the stubs. After a failure, the logs and the clients' events are kept.
 """
 
@@ -19,6 +20,7 @@ from pathlib import Path
 from tests.testbed import Broken, in_folder, lifeline, offline
 from tests.faults import released
 from tests.streams import haproxy, steps
+from tests.streams.id_steps import run_ids
 from tests.streams.key_steps import run_keys
 from tests.streams.workload import CA, TOPICS, Workload, check
 
@@ -143,7 +145,7 @@ def run_mixed(binary: str, old_binary: str) -> None:
 
 def main() -> None:
     defaults = [*steps.STEPS, "mixed"]
-    known = [*defaults, "keys"]
+    known = [*defaults, "keys", "ids"]
     names = sys.argv[2:] or defaults
     if len(sys.argv) < 2 or not set(names) <= set(known):
         sys.exit(f"usage: python3 -m tests.streams.main CAUDAL [STEP…]\nsteps: {' '.join(known)}")
@@ -164,6 +166,10 @@ def main() -> None:
             print("--- reads by key from three brokers behind HAProxy", flush=True)
             with running(binary) as load:
                 run_keys(load)
+        if "ids" in names:
+            print("--- ids and conditional writes at three brokers behind HAProxy", flush=True)
+            with running(binary) as load:
+                run_ids(load)
     except Broken as error:
         sys.exit(f"FAILED: {error}")
 

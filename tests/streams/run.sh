@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Publish, Consume and reads by key through HAProxy, under faults and in a cluster with brokers of the previous release. Needs root, haproxy and iproute2.
-# usage: run.sh [STEP…]    (default: all except keys; see main.py)
+# Publish, Consume, reads by key, ids and conditions through HAProxy, under faults and in a cluster with brokers of the previous release. Needs root, haproxy and iproute2.
+# usage: run.sh [STEP…]    (default: all except keys and ids; see main.py)
 # CAUDAL_BIN: see examples/brokers.sh. CAUDAL_RELEASED: see tests/faults/released.py.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -13,5 +13,5 @@ python=$scratch/venv/bin/python
 packages=$("$python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 "$python" -m grpc_tools.protoc -I "$root/proto" --python_out="$packages" --grpc_python_out="$packages" "$root"/proto/caudal/v1/*.proto
 
-"$python" -m pytest --quiet "$here"/test_{key,stream}_history.py
+"$python" -m pytest --quiet "$here"/test_{id,key,stream}_history.py
 "$python" -m tests.streams.main "$CAUDAL_BIN" "$@"

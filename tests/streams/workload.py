@@ -97,6 +97,20 @@ class Workload:
         names = ", ".join(client.name for client in clients)
         self.wait(f"{names} report {kind!r} {count} more times", lambda: all(client.count(kind) >= targets[client] for client in clients))
 
+    def wait_for_indexes(self, topics: Sequence[str]) -> None:
+        def is_active(topic: str) -> bool:
+            code, out, _ = self.admin.run("topic", "describe", topic, "--output", "json")
+            return code == 0 and bool(json.loads(out)["topics"][0]["key_index"]["active"])
+
+        self.wait("the indexes are active", lambda: all(map(is_active, topics)))
+
+    def lead_all(self, broker: Broker, partition_counts: dict[str, int]) -> None:
+        def leads(partition: str) -> bool:
+            return self.admin.run("cluster", "transfer-leader", partition, "--to", str(broker.node))[0] == 0
+
+        partitions = [f"{topic}:{number}" for topic, count in partition_counts.items() for number in range(count)]
+        self.wait(f"broker {broker.node} leads", lambda: all(map(leads, partitions)))
+
     def describe(self, group: str = "") -> Any:
         """The group, or None while it or one of its partitions is unavailable."""
         code, out, error = self.admin.run("group", "describe", group or self.group, "--output", "json")
