@@ -10,6 +10,18 @@ pub use caudal_broker_kafka::limits::*;
 /// How long a shutdown waits first for `Consume` streams: for their acknowledgements, and then for their commits.
 pub const DRAIN_MS: u64 = caudal_broker_api_consume::limits::CONSUME_DRAIN_MS + 2_000;
 
+/// How long it then waits for other brokers to take over its leaderships. Raft gives up a transfer after one second.
+pub const HANDOVER_MS: u64 = 2_000;
+
+pub const HANDOVER_CHECK_MS: u64 = 10;
+
+/// The time for other brokers to learn of the new leaders, and to get the responses to the writes that they had relayed.
+pub const HANDOVER_NEWS_MS: u64 = 100;
+
+/// How long it then waits for running writes: longer than an election, while all steps together stay below the 30 s after which
+/// systemd and Kubernetes kill the process.
+pub const FINISH_WRITES_MS: u64 = 5_000;
+
 /// How long an orderly stop waits for the clients' streams to end.
 pub const STOP_GRACE_MS: u64 = 2_000;
 

@@ -59,7 +59,8 @@
 //!   Those of a broker that is down elect sooner. See `partition/idle_timer.rs`, `partition/rest.rs`,
 //!   `partition/time.rs`.
 //! * **Raft does not say who should lead or vote.** The leader changes the voters to match the controller's placement,
-//!   and transfers its leadership if another replica should have it. See `partition/leadership.rs`, `group.rs`.
+//!   and transfers its leadership if another replica should have it. See `partition/leadership.rs`, `group.rs`,
+//!   `handover.rs`.
 //! * **Retention deletes entries that a follower still lacks.** The follower replaces its log by one that begins where
 //!   the leader's does. See `partition/snapshot.rs`.
 //!
@@ -82,6 +83,7 @@ mod draws;
 mod entry_ends;
 mod group;
 mod guard;
+mod handover;
 mod messages;
 mod pace;
 mod proven;

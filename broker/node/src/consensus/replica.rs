@@ -119,6 +119,8 @@ pub struct Replica {
     deferred_ticks: usize,
     /// Whether it has stepped down only to reach the term floor.
     pub(super) resumes_leadership: bool,
+    /// Whether the successor of a transfer has yet to be called.
+    pub(super) is_handover_delayed: bool,
 }
 
 impl Replica {
@@ -171,6 +173,7 @@ impl Replica {
             candidacy: Candidacy::Normal,
             deferred_ticks: 0,
             resumes_leadership: false,
+            is_handover_delayed: false,
         })
     }
 
@@ -404,6 +407,7 @@ impl Replica {
             || self.raw.has_ready()
             || self.pace.wants_sync()
             || self.needs_loss_entry()
+            || self.is_handover_due()
     }
 
     /// Whether Raft has accepted a snapshot from the leader, so that the next [`Replica::ready`] replaces the log.
@@ -447,6 +451,7 @@ impl Replica {
         if !self.is_leader() {
             self.stop_catch_up();
         }
+        self.delay_handover(&mut messages);
         out.messages = messages.into_iter().filter_map(|message| self.outgoing(message)).collect();
         // After the messages: these were made when no entry was missing.
         out.catch_up_reads = self.catch_up_reads();

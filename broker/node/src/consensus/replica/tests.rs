@@ -430,6 +430,40 @@ fn a_replica_that_holds_back_votes_and_does_not_stand_for_election() {
 }
 
 #[test]
+fn a_leader_with_a_slow_disk_commits_before_it_hands_over_but_does_not_wait_for_ever() {
+    for does_sync in [true, false] {
+        let mut group = Group::new(3);
+        group.tick(40);
+        let leader = group.leader();
+        let successor = leader % 3 + 1;
+        let replica = group.replicas.get_mut(&leader).unwrap();
+        let index = replica.propose(batch(1), 50).unwrap().index;
+        assert!(replica.transfer_to(ReplicaId(successor)));
+
+        // Only the successor syncs.
+        group.turn(leader);
+        for _ in 0..10 {
+            group.deliver();
+            group.sync(successor);
+        }
+        assert!(group.replicas[&leader].is_leader() && group.replicas[&leader].commit() < index);
+
+        if does_sync {
+            group.sync(leader);
+            assert_eq!(group.replicas[&leader].commit(), index);
+        } else {
+            for _ in 0..crate::limits::HAND_OVER_COMMIT_TICKS {
+                group.replicas.get_mut(&leader).unwrap().tick();
+                group.turn(leader);
+            }
+        }
+        assert!(!group.replicas[&leader].is_handover_delayed);
+        group.settle();
+        assert_eq!(group.leader(), successor);
+    }
+}
+
+#[test]
 fn a_follower_that_answers_is_active_at_every_moment() {
     let mut group = Group::new(3);
     group.tick(40);
