@@ -110,6 +110,11 @@ impl Sender {
     fn deliver(&self, scheme: &str, secret: &str, body: &str) -> Response {
         post(&self.signed(scheme, secret, now(), body), scheme, body)
     }
+
+    /// Delivers an event with this id to the endpoint `github`.
+    fn deliver_as(&self, id: &str, secret: &str, body: &str) -> Response {
+        post(&self.signed("github", secret, 0, body).with("x-github-delivery", id), "github", body)
+    }
 }
 
 fn post(client: &Client, endpoint: &str, body: &str) -> Response {
@@ -168,19 +173,50 @@ fn each_scheme_stores_the_exact_body_with_its_id_and_type_and_no_signature() {
         x-shopify-shop-domain=a.example;x-shopify-topic=orders/paid;x-shopify-webhook-id=hook-1;\n\
         msg_1 webhook_endpoint=standard;webhook_id=msg_1;webhook_type=paid;webhook-id=msg_1;webhook-timestamp={time};\n"
     );
-    assert_eq!(broker.ok(("consume t -e -f", [r"%k %h{%k=%v;}\n"])), expected);
+    let stored = broker.ok(("consume t -e -f", [r"%k %h{%k=%v;}\n"]));
+    assert_eq!(
+        stored.split_inclusive([';', '\n']).filter(|it| !it.starts_with("__id")).collect::<String>(),
+        expected
+    );
 
     // An array is not split, and a large body is verified on another thread.
     let large = format!("[{}0]", "0,".repeat(100_000));
-    for body in [large.as_str(), "payload=%7B%7D"] {
-        sender.deliver("github", OTHER_SECRET, body).assert(200, "offset");
+    for (id, body) in [("large", large.as_str()), ("form", "payload=%7B%7D")] {
+        sender.deliver_as(id, OTHER_SECRET, body).assert(200, "offset");
     }
     assert!(broker.ok(r"consume t -o 4 -e -f %v\n") == format!("{large}\npayload=%7B%7D\n"));
 
-    let head = sender.signed("github", SECRET, 0, "abc").head("POST", "/v1/webhooks/github", 0);
+    let head = sender.signed("github", SECRET, 0, "abc").with("x-github-delivery", "chunked").head(
+        "POST",
+        "/v1/webhooks/github",
+        0,
+    );
     let chunked =
         head.replace("content-length: 0", "transfer-encoding: chunked") + "1\r\na\r\n2\r\nbc\r\n0\r\n\r\n";
     exchange(&mut BufReader::new(sender.0.connect()), &chunked).assert(200, r#""offset":6"#);
+}
+
+#[test]
+fn a_repeated_event_is_stored_once_for_each_endpoint_whatever_its_body() {
+    let secrets = Secrets::new(SECRET);
+    let broker = secrets.fixture().topic("t").broker();
+    let sender = Sender::new(Client::of(&broker), &broker);
+    for (offset, scheme) in SCHEMES.into_iter().enumerate() {
+        sender.deliver(scheme, SECRET, EVENT).assert(200, &format!(r#""offset":{offset}}}"#));
+        for body in [EVENT, r#"{"id": "evt_1", "pending_webhooks": 0}"#] {
+            sender
+                .deliver(scheme, SECRET, body)
+                .assert(200, &format!(r#""offset":{offset},"duplicate":true"#));
+        }
+    }
+
+    // The first is the id of another endpoint's event, and the others are too long for a record's id.
+    for (offset, id) in (4..).zip(["evt_1".to_owned(), "x".repeat(255), "x".repeat(256)]) {
+        sender.deliver_as(&id, SECRET, EVENT).assert(200, &format!(r#""offset":{offset}}}"#));
+        sender.deliver_as(&id, SECRET, EVENT).assert(200, &format!(r#""offset":{offset},"duplicate":true"#));
+    }
+    assert_eq!(broker.ok("consume t -e -f %v"), EVENT.repeat(7));
+    assert!(broker.ok("consume t -n 1 -f %h{%k=%v;}").contains("__id=stripe/evt_1;"));
 }
 
 #[test]
@@ -194,7 +230,7 @@ fn the_action_is_found_in_a_github_form_and_the_body_stays_exact() {
         ("payload=%7B%22action%22%3A%FF%", None),
         ("payload=", None),
     ] {
-        sender.deliver("github", SECRET, body).assert(200, "offset");
+        sender.deliver_as(body, SECRET, body).assert(200, "offset");
         assert_eq!(broker.ok("consume t -o -1 -e -f %v"), body);
         let headers = broker.ok(r"consume t -o -1 -e -f %h{%k=%v\n}");
         assert_eq!(headers.lines().find_map(|line| line.strip_prefix("webhook_action=")), action, "{body}");

@@ -118,9 +118,9 @@ def test_the_proxy_forwards_only_deliveries_and_outlasts_a_broker(cluster, conne
     cluster.leader("repo-events", 0).kill()
     for request in requests[6:]:
         assert deliver(request, connect) == 200
-    # A delivery that nginx has repeated may be stored twice.
+    # A delivery that nginx has repeated is stored once.
     stored = cluster.must("consume", "repo-events", "-e", "-f", r"%k %v\n").splitlines()
-    assert set(stored) == {f"id-{at} ".encode() + request.body for at, request in enumerate(requests)}
+    assert stored == [f"id-{at} ".encode() + request.body for at, request in enumerate(requests)]
 
 
 def test_the_proxy_gives_up_on_a_broker_that_freezes_during_a_delivery(cluster, connect):
@@ -139,7 +139,7 @@ def test_the_proxy_gives_up_on_a_broker_that_freezes_during_a_delivery(cluster, 
             follower.process.send_signal(signal.SIGCONT)
         assert list(statuses) == [200] * 3
     leader.kill()
-    assert set(cluster.must("consume", "repo-events", "-e", "-f", r"%k\n").split()) == {b"id-0", b"id-1", b"id-2"}
+    assert sorted(cluster.must("consume", "repo-events", "-e", "-f", r"%k\n").split()) == [b"id-0", b"id-1", b"id-2"]
 
     timeouts = re.findall(r"proxy_(?:connect|send|read)_timeout (\d+)s;", guide_block("nginx", "proxy_pass"))
     assert len(timeouts) == 3 and max(map(int, timeouts)) * len(cluster.brokers) < GITHUB_TIMEOUT

@@ -6,7 +6,7 @@ import subprocess
 from http.client import HTTPConnection
 
 import pytest
-from senders import build, guide_block, new_secret
+from senders import build, new_secret
 
 from tests.testbed import PATIENCE, Remote
 
@@ -42,8 +42,11 @@ def post(broker, path, requests):
     ],
 )
 def test_a_signed_event_reaches_the_script_once(broker, tmp_path, monkeypatch, scheme, wanted, variant):
-    event = {"vendor": scheme, "id": "id-1", "type": wanted, "data": DATA, "secret": SECRETS[scheme], **variant}
-    accepted = [event, event, {**event, "id": "id-2", "type": "other"}, {**event, "id": "id-3", "data": {}, "age": 60}]
+    # The cases share their endpoints, so each has its own ids.
+    queue = wanted.replace("/", "-")
+    event = {"vendor": scheme, "id": f"{queue}-1", "type": wanted, "data": DATA, "secret": SECRETS[scheme], **variant}
+    repetitions = [event, {**event, "data": {"changed": True}}]
+    accepted = [event, *repetitions, {**event, "id": f"{queue}-2", "type": "other"}, {**event, "id": f"{queue}-3", "data": {}, "age": 60}]
     rejected = [{**event, "id": "id-4", "secret": new_secret()}]
     if scheme in ("stripe", "standard"):
         rejected.append({**event, "id": "id-5", "age": 360})
@@ -51,26 +54,23 @@ def test_a_signed_event_reaches_the_script_once(broker, tmp_path, monkeypatch, s
     assert post(broker, f"/v1/webhooks/{scheme}", requests) == [200] * len(accepted) + [401] * len(rejected)
 
     monkeypatch.chdir(tmp_path)
-    subprocess.run(["sh", "-ec", guide_block("sh", "cat > once.sh")], check=True, timeout=PATIENCE)
-    queue = wanted.replace("/", "-")
     condition = f'headers.webhook_endpoint = "{scheme}" AND headers.webhook_type = "{wanted}"'
-    broker.must("queue", "create", queue, "--topic", "signed", "--order", "key", "--filter", condition)
-    broker.must("consume", "--queue", queue, "-n", "3", "--exec", 'sh once.sh tee -a "ran-$CAUDAL_RECORD_KEY"')
+    broker.must("queue", "create", queue, "--topic", "signed", "--filter", condition)
+    broker.must("consume", "--queue", queue, "-n", "2", "--exec", 'tee -a "ran-$CAUDAL_RECORD_KEY"')
     broker.must("consume", "--queue", queue, "-e", "--exec", "touch ran-too-often")
     ran = {file.name: file.read_bytes() for file in tmp_path.glob("ran-*")}
-    assert ran == {"ran-id-1": requests[0].body, "ran-id-3": requests[3].body}
+    assert ran == {f"ran-{queue}-1": requests[0].body, f"ran-{queue}-3": requests[4].body}
 
 
-def test_queues_that_share_a_directory_each_run_a_github_form_once(broker, tmp_path, monkeypatch):
+def test_each_queue_runs_a_repeated_github_form_once(broker, tmp_path, monkeypatch):
     event = {"vendor": "github", "id": "id-1", "type": "issues", "data": {**DATA, "action": "opened"}, "secret": SECRETS["github"], "form": True}
     requests = build([event, event])
     assert post(broker, "/v1/webhooks/github", requests) == [200, 200]
 
     monkeypatch.chdir(tmp_path)
-    subprocess.run(["sh", "-ec", guide_block("sh", "cat > once.sh")], check=True, timeout=PATIENCE)
     for queue in ("mail", "chat"):
         broker.must("queue", "create", queue, "--topic", "signed", "--filter", 'headers.webhook_action = "opened"')
-        broker.must("consume", "--queue", queue, "-e", "--exec", 'sh once.sh tee -a "ran-$CAUDAL_RECORD_QUEUE"')
+        broker.must("consume", "--queue", queue, "-e", "--exec", 'tee -a "ran-$CAUDAL_RECORD_QUEUE"')
     ran = {file.name: file.read_bytes() for file in tmp_path.glob("ran-*")}
     assert ran == {"ran-mail": requests[0].body, "ran-chat": requests[0].body}
 

@@ -115,7 +115,8 @@ fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<
     let text = format!(
         "level {active} is active, and every broker supports {supported}: once you no longer need to \
          downgrade, run `caudal cluster upgrade`. Until then, a queue without delays delivers a job before its delivery \
-         time, and new topics keep their replication factor when the cluster grows"
+         time, new topics keep their replication factor when the cluster grows, and webhooks and requests with \
+         Idempotency-Key are not deduplicated"
     );
     (active < supported).then(|| health::warning("format-level", "cluster".to_owned(), text))
 }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_runtime::net::tls::Mode;
+use caudal_proto::record_id;
 use caudal_proto::v1::PartitionError;
 use tonic::codegen::http::HeaderMap;
 
@@ -19,9 +20,12 @@ use crate::limits::{
     ORDINARY_REQUEST_BYTES, SHORT_MESSAGE_BYTES, WEBHOOK_INLINE_BYTES_MAX, WEBHOOK_TEXT_BYTES_MAX,
     WEBHOOK_UNVERIFIED_DIVISOR,
 };
-use crate::relay::SplitWrite;
+use crate::relay::{HeaderRef, NewRecord, RecordId, Records, Stored, Target};
 use crate::topics::topic_ref;
 use crate::{Boxed, RequestContext};
+
+/// The digest of every delivery: a sender's repetition can have another body, and must succeed.
+const ANY_BODY: &str = "any";
 
 /// A delivery whose body may be read.
 pub struct UnverifiedDelivery {
@@ -39,6 +43,40 @@ pub struct SignedDelivery {
     endpoint: Arc<Endpoint>,
     event: Event,
     body: Vec<u8>,
+}
+
+/// The record of a delivery.
+struct EventRecord {
+    /// The event's id. A queue that is ordered by key then never runs two records of one event at the same time.
+    key: String,
+    id: Option<String>,
+    headers: Vec<(String, String)>,
+    body: Vec<u8>,
+}
+
+impl Records for EventRecord {
+    const KEY_ADVICE: &'static str = "the event needs an id";
+    const THROTTLED_WAIT_MS: u64 = 0;
+
+    fn count(&self) -> usize {
+        1
+    }
+
+    fn record(&self, _: usize) -> NewRecord<'_, impl Iterator<Item = HeaderRef<'_>> + Clone> {
+        NewRecord {
+            timestamp_ms: None,
+            key: Some(self.key.as_bytes()),
+            value: Some(&self.body),
+            headers: self.headers.iter().map(|(name, value)| (name.as_str(), Some(value.as_bytes()))),
+            id: self.id.as_deref().map(|id| RecordId { id, digest: Some(ANY_BODY), route: id }),
+        }
+    }
+}
+
+/// Endpoints can share a topic, and the events of one must not suppress those of another. Their names contain no slash.
+fn record_id_of(endpoint: &Endpoint, event_id: &str) -> String {
+    let id = format!("{}/{event_id}", endpoint.name);
+    if id.len() <= record_id::BYTES_MAX { id } else { hex::encode(digest(&SHA256, id.as_bytes())) }
 }
 
 /// A part of the memory for unverified bodies; dropping it frees it.
@@ -150,19 +188,18 @@ impl UnverifiedDelivery {
 }
 
 impl SignedDelivery {
-    /// Writes the body as one record, as the endpoint's user. Returns its partition and its offset once it is committed.
+    /// Writes the body as one record, as the endpoint's user, unless the event is already stored. Returns once it is committed.
     ///
     /// # Errors
     /// The user does not exist or may not write the topic, the event has no id, or the write fails.
     pub fn store<'a>(
         mut self,
         client: &'a ClientConnection,
-        patience: Duration,
-    ) -> Boxed<'a, Result<(i32, i64), PartitionError>> {
+    ) -> Boxed<'a, Result<Vec<Stored>, PartitionError>> {
         Box::pin(async move {
             let failed = |refusal: Refusal| partition_error(&refusal);
             self.context.caller.identity = self.log_in(client).map_err(failed)?;
-            self.write(patience).await.map_err(failed)?
+            self.write().await.map_err(failed)?
         })
     }
 
@@ -195,7 +232,7 @@ impl SignedDelivery {
     }
 
     /// The inner error is that of the partition's leader, which also validates the record.
-    async fn write(self, patience: Duration) -> Result<Result<(i32, i64), PartitionError>, Refusal> {
+    async fn write(self) -> Result<Result<Vec<Stored>, PartitionError>, Refusal> {
         let SignedDelivery { context, endpoint, event, body } = self;
         let slot = context.slot().expect("invariant: a delivery that has begun has a slot");
         // The body is copied into a batch.
@@ -208,18 +245,13 @@ impl SignedDelivery {
                 format!("it has no id: {source} must be text of at most {WEBHOOK_TEXT_BYTES_MAX} bytes");
             return Err(invalid("event", why));
         };
-        let mut headers =
-            vec![(schemes::ENDPOINT, Some(endpoint.name.as_bytes())), (schemes::ID, Some(id.as_bytes()))];
-        headers.extend(event.details.iter().map(|(name, value)| (name.as_str(), Some(value.as_bytes()))));
 
-        // With the id as the key, a queue that is ordered by key never runs two deliveries of one event at the same time.
-        let partition = topic.config.partitioner.partition(id.as_bytes(), topic.partition_count());
-        let mut batches = SplitWrite::new(&topic, context.clock.now().wall_ms);
-        batches
-            .push(partition, 0, Some(id.as_bytes()), &body, headers.iter().copied())
-            .map_err(|why| invalid("event", why))?;
-        drop(body);
-        let written = batches.write_next(&context, patience).await?.pop().ok_or(Refusal::UnknownOutcome)?;
-        Ok(written.base_offset.map(|offset| (partition, offset)))
+        let mut headers =
+            vec![(schemes::ENDPOINT.to_owned(), endpoint.name.clone()), (schemes::ID.to_owned(), id.clone())];
+        headers.extend(event.details);
+        // Until format level 5 is active, every delivery is stored.
+        let record_id = context.has_ids().then(|| record_id_of(&endpoint, &id));
+        let record = EventRecord { key: id, id: record_id, headers, body };
+        Ok(context.write_keyed(Target { topic: &topic, partition: None, condition: None }, record).await)
     }
 }
