@@ -183,10 +183,9 @@ impl KeyIndex {
             runs.write(&self.settings, directory, pass)?;
         }
 
-        // While records are left, the newest files are soon merged again.
-        let has_more = extended? && after.end < stable;
         let build_filter = |run: &Arc<Run>| run.build_filter(&self.settings.filter_memory);
-        Ok(has_more || runs.unverified().runs.iter().rev().any(build_filter))
+        let has_built_filter = runs.unverified().runs.iter().rev().any(build_filter);
+        Ok((extended? && after.end < stable) || has_built_filter)
     }
 
     /// Whether compaction or retention has removed most of the indexed records, or a hole can be filled.
@@ -202,6 +201,11 @@ impl KeyIndex {
             && (indexed_bytes > 2 * pass.reader.bytes() + self.settings.rebuild_slack_bytes
                 || snapshot.holes().any(is_filled)
                 || misplaced.is_some_and(is_cleaned))
+    }
+
+    /// Whether a file was found damaged, and dropped, since the last call.
+    pub fn has_dropped_file(&self) -> bool {
+        self.runs.has_dropped_file()
     }
 
     /// The first offset that searches need to consider.

@@ -10,7 +10,7 @@ pub const FILE_ENTRIES_MIN: u64 = 128 * 1024;
 pub(crate) const FILE_ENTRIES_MAX: u64 = 16_000_000;
 
 /// A run in memory with more entries is not merged with the next one, because searches would wait for that.
-pub(crate) const QUICK_MERGE_ENTRIES_MAX: u64 = 4096;
+pub(crate) const QUICK_MERGE_ENTRIES_MAX: u64 = 32 * 1024;
 
 /// How many blocks of a file a merge reads or writes at a time.
 pub(crate) const MERGE_BLOCKS: usize = 32;

@@ -34,6 +34,8 @@ struct RunFile {
     table: Mutex<Option<Cached<Table>>>,
     /// Absent until it is built, and while there is no memory for it.
     filter: OnceLock<Filter>,
+    /// Files that nobody searches, such as those of followers, get no filter.
+    wants_filter: AtomicBool,
 }
 
 impl RunFile {
@@ -60,8 +62,14 @@ impl Run {
     }
 
     fn in_file(summary: Summary, fs: &Arc<dyn Fs>, path: PathBuf, layout: Layout) -> Run {
-        let file =
-            RunFile { fs: Arc::clone(fs), path, layout, table: Mutex::new(None), filter: OnceLock::new() };
+        let file = RunFile {
+            fs: Arc::clone(fs),
+            path,
+            layout,
+            table: Mutex::new(None),
+            filter: OnceLock::new(),
+            wants_filter: AtomicBool::new(false),
+        };
         Run { summary, entries: Entries::InFile(file), is_damaged: AtomicBool::new(false) }
     }
 
@@ -89,10 +97,10 @@ impl Run {
         result.inspect_err(|_| self.is_damaged.store(true, Ordering::Relaxed)).ok()
     }
 
-    /// Builds the filter of a file that has none, if there is memory for it. Returns whether it has tried.
+    /// Builds the filter of a file that was searched without one, if there is memory for it. Returns whether it has tried.
     pub(crate) fn build_filter(&self, memory: &Arc<Memory>) -> bool {
         let Entries::InFile(file) = &self.entries else { return false };
-        if file.filter.get().is_some() {
+        if file.filter.get().is_some() || !file.wants_filter.load(Ordering::Relaxed) {
             return false;
         }
         let Some(mut filter) = Filter::new(self.summary.entries, memory) else { return false };
@@ -111,7 +119,11 @@ impl Run {
     /// `false` if the run certainly has no entry with this hash.
     pub(crate) fn may_contain(&self, hash: u64) -> bool {
         let Entries::InFile(file) = &self.entries else { return true };
-        file.filter.get().is_none_or(|filter| filter.may_contain(hash))
+        let Some(filter) = file.filter.get() else {
+            file.wants_filter.store(true, Ordering::Relaxed);
+            return true;
+        };
+        filter.may_contain(hash)
     }
 
     /// `None` if the run is damaged.

@@ -100,6 +100,7 @@ struct State {
     snapshot: Arc<Snapshot>,
     /// The runs in memory below this offset are being written to a file, so they must not be merged with newer ones.
     frozen_to: i64,
+    has_dropped_file: bool,
 }
 
 impl Runs {
@@ -107,7 +108,7 @@ impl Runs {
         let start = runs.first().map_or(Boundary::origin(log_start), |run| run.summary.start);
         let end = runs.last().map_or(log_start, |run| run.summary.end.offset);
         let snapshot = Arc::new(Snapshot { runs, start, end, revision: None });
-        Runs(Mutex::new(State { snapshot, frozen_to: 0 }))
+        Runs(Mutex::new(State { snapshot, frozen_to: 0, has_dropped_file: false }))
     }
 
     /// The runs as they are, even if they do not describe the log.
@@ -120,6 +121,7 @@ impl Runs {
         let mut state = self.0.lock();
         let log_start = settings.start(reader);
         if !state.snapshot.is_aligned(log_start) {
+            state.has_dropped_file |= state.snapshot.runs.iter().any(|run| run.is_damaged());
             Arc::make_mut(&mut state.snapshot).align(log_start);
         }
         Some(Arc::clone(&state.snapshot)).filter(|snapshot| snapshot.revision == Some(reader.revision()))
@@ -159,7 +161,7 @@ impl Runs {
         let (run, end) = indexing.read(reader, before.end..stable)?;
 
         let mut state = self.0.lock();
-        let State { snapshot, frozen_to } = &mut *state;
+        let State { snapshot, frozen_to, .. } = &mut *state;
         let is_same_log = snapshot.revision == before.revision && before.revision == Some(reader.revision());
         if !is_same_log || snapshot.last_boundary() != before.last_boundary() || snapshot.end >= end {
             // Another thread may have been faster.
@@ -208,6 +210,10 @@ impl Runs {
             runs.splice(at..at + inputs.len(), [Arc::new(merged)]);
         }
         Ok(())
+    }
+
+    pub(crate) fn has_dropped_file(&self) -> bool {
+        std::mem::take(&mut self.0.lock().has_dropped_file)
     }
 
     pub(crate) fn replace(&self, successor: Runs) {

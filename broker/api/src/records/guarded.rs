@@ -220,8 +220,11 @@ impl<'a> GuardedWrite<'a> {
             let stored = token.as_ref().and_then(|token| originals.get(token));
             let first = token.as_ref().and_then(|token| firsts.get(token));
             let (fate, digest) = match (stored, first) {
-                (Some(stored), _) => (Fate::Stored(stored.offset), stored_digest(stored)),
-                (None, Some((first, number))) => (Fate::Repeats(*number), sent_digest(first)),
+                (Some(stored), _) => (
+                    Fate::Stored(stored.offset),
+                    stored.record.as_ref().and_then(|it| it.value.clone()).unwrap_or_default(),
+                ),
+                (None, Some((first, number))) => (Fate::Repeats(*number), scan::digest(first)),
                 (None, None) => {
                     firsts.extend(
                         token.as_ref().filter(|_| has_repeats).map(|token| (token, (record, new_count))),
@@ -232,7 +235,7 @@ impl<'a> GuardedWrite<'a> {
                 }
             };
 
-            if digest != sent_digest(record) {
+            if digest != scan::digest(record) {
                 let id = scan::header(record, record_id::HEADER).unwrap_or_default();
                 let topic = self.partition.topic().to_owned();
                 return Err(Refusal::IdReused { topic, id: String::from_utf8_lossy(&id).into_owned() });
@@ -287,18 +290,4 @@ impl<'a> GuardedWrite<'a> {
         let topic_id = locate::topic_id(id.topic);
         v1::Receipt { topic_id, partition: id.partition, duplicates, ..appended.unwrap_or_default() }
     }
-}
-
-fn sent_digest(record: &Record) -> Bytes {
-    scan::header(record, record_id::DIGEST_HEADER)
-        .unwrap_or_else(|| record_id::digest(record.value.as_deref()).into())
-}
-
-fn stored_digest(stored: &v1::StoredRecord) -> Bytes {
-    let Some(record) = &stored.record else { return Bytes::new() };
-    let header = record.headers.iter().rfind(|header| header.key == record_id::DIGEST_HEADER);
-    header.map_or_else(
-        || record_id::digest(record.value.as_deref()).into(),
-        |it| it.value.clone().unwrap_or_default(),
-    )
 }

@@ -29,7 +29,7 @@ fn waiting_for_index(refusal: Refusal) -> Refusal {
     if matches!(refusal, Refusal::ScanLimit { .. }) { Refusal::LeaderNotReady } else { refusal }
 }
 
-/// The stored records that have these tokens.
+/// The stored records that have these tokens, each with its digest as its value.
 pub(crate) async fn find_ids(
     context: &RequestContext,
     view: &PartitionView,

@@ -86,7 +86,11 @@ impl Matches {
                     Subject::Ids => token(&record),
                 };
                 if self.wants(record.offset, key.as_ref()) {
-                    self.keep(key.as_deref().unwrap_or_default(), copy(&record, header.leader_epoch));
+                    let stored = match self.subject {
+                        Subject::Keys => copy(&record, header.leader_epoch),
+                        Subject::Ids => with_digest(&record),
+                    };
+                    self.keep(key.as_deref().unwrap_or_default(), stored);
                 }
             }
         }
@@ -144,6 +148,18 @@ pub(crate) fn header(record: &Record, name: &str) -> Option<Bytes> {
 /// `None` if the record has no id.
 pub(crate) fn token(record: &Record) -> Option<Bytes> {
     Some(record_id::token(record.key.as_deref(), &header(record, record_id::HEADER)?).into())
+}
+
+/// The digest of a record's value, as that was sent.
+pub(crate) fn digest(record: &Record) -> Bytes {
+    let stored = header(record, record_id::DIGEST_HEADER).map(|digest| Bytes::copy_from_slice(&digest));
+    stored.unwrap_or_else(|| record_id::digest(record.value.as_deref()).into())
+}
+
+/// A record that has the digest in place of its value, and nothing else, so that a small retry takes little memory.
+fn with_digest(record: &Record) -> StoredRecord {
+    let contents = v1::Record { value: Some(digest(record)), ..Default::default() };
+    StoredRecord { offset: record.offset, record: Some(contents), ..Default::default() }
 }
 
 fn copy(record: &Record, leader_epoch: i32) -> StoredRecord {

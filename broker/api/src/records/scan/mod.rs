@@ -19,7 +19,7 @@ use caudal_proto::v1::{self, ScanMode};
 use tokio::time::{sleep, timeout};
 
 pub(super) use self::lookup::{find_ids, find_latest};
-pub(crate) use self::matches::{header, memory as record_memory, token};
+pub(crate) use self::matches::{digest, header, memory as record_memory, token};
 pub(super) use self::partition::Latest;
 use self::partition::PartitionScan;
 use super::{PartitionHandle, Watcher, list_offsets};

@@ -279,6 +279,8 @@ impl<'a> PartitionScan<'a> {
                     offsets.start,
                     self.budget.response_bytes,
                 );
+                // A write must find its originals, in however many batches they lie.
+                let read_bytes = if self.budget.is_fetch { read_bytes } else { 1 };
                 Ok(self.search(matches, as_read(batches, end, read_bytes)).await?.0)
             }
             Step::Unindexed(offsets) => self.search_window(mode, keys, offsets).await,

@@ -135,6 +135,10 @@ impl Replica {
         let last_stable = self.view.last_stable();
         let advanced = index.advance(Pass { reader: &reader, last_stable, is_checkpoint, pace: &pace });
 
+        if index.has_dropped_file() {
+            tracing::warn!(partition = %self.view.place(), "a file of an index of keys or ids is damaged, and is built again");
+        }
+
         let must_wait = advanced.as_ref().is_err_and(|error| self.handle(indexer, &reader, error));
         self.retry_ms = must_wait.then_some(now_ms + INDEXER_RETRY_MS);
         advanced.unwrap_or(false)

@@ -26,7 +26,7 @@ pub(super) async fn start(readers: &Readers, reader: Arc<Reader>, end: Offset, t
 fn first_since(reader: &Reader, mut low: Offset, mut high: Offset, time: i64) -> Option<Offset> {
     while low < high {
         let middle = Offset(low.0.midpoint(high.0));
-        match reader.record_at(middle, Offset(i64::MAX).min(reader.committed())).ok()? {
+        match reader.record_at(middle, reader.committed()).ok()? {
             Some((offset, dates)) if dates.taken < time => low = offset.plus(1).min(high),
             _ => high = middle,
         }
