@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, delayed, fleet, idle, keys, partitions, producers, replays, starts, streams, tls, topics
+from benches.figures.measurements import blocks, delayed, fleet, idle, ids, keys, partitions, producers, replays, starts, streams, tls, topics
 from tests.testbed import Broken, lifeline
 
 
@@ -21,6 +21,7 @@ MEASUREMENTS: dict[str, Measurement] = {
     "delayed": delayed,
     "fleet": fleet,
     "idle": idle,
+    "ids": ids,
     "keys": keys,
     "partitions": partitions,
     "producers": producers,

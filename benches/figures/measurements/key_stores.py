@@ -6,6 +6,7 @@ import os
 import resource
 import subprocess
 import time
+import urllib.request
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -13,7 +14,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from benches.compare import machine
+from benches.compare import machine, packages
 from benches.compare.servers import Nats
 from tests.testbed import Broken, free_ports, lifeline
 
@@ -44,6 +45,10 @@ class Store(ABC):
 
     @abstractmethod
     def wait_until_ready(self) -> None: ...
+
+    @abstractmethod
+    def stored(self) -> int:
+        """How many records the server has appended."""
 
     def command(self, load: str, **flags: object) -> list[str]:
         flags = {"address": self.address, "protocol": self.protocol, "topic": TOPIC, "keys": self.keys} | flags
@@ -115,6 +120,12 @@ class CaudalStore(Store):
     def wait_until_ready(self) -> None:
         self.broker.wait_until_ready()
 
+    def describe(self) -> Any:
+        return self.cluster.json("topic", "describe", TOPIC)["topics"][0]
+
+    def stored(self) -> int:
+        return sum(partition["high_watermark"] for partition in self.describe()["partitions"])
+
     def write(self, uses_zstd: bool = False) -> Sample:
         """It lasts until the index has caught up."""
         os.sync()
@@ -127,11 +138,10 @@ class CaudalStore(Store):
             zstd=uses_zstd,
             index_address=self.address if self.is_indexed else "",
         )
-        [topic] = self.cluster.json("topic", "describe", TOPIC)["topics"]
-        if (stored := sum(partition["high_watermark"] for partition in topic["partitions"])) != self.keys:
+        if (stored := self.stored()) != self.keys:
             raise Broken(f"the topic has {stored} records instead of {self.keys}")
-        if self.is_indexed and not topic["key_index"]["active"]:
-            raise Broken(f"the index is {topic['key_index']['state']}")
+        if self.is_indexed and not (index := self.describe()["key_index"])["active"]:
+            raise Broken(f"the index is {index['state']}")
         return {
             "records_per_second": self.keys / (run["seconds"] + run["index_seconds"]),
             "acknowledged_per_second": self.keys / run["seconds"],
@@ -169,6 +179,27 @@ class NatsStore(Store):
     def wait_until_ready(self) -> None:
         self.server.wait_until_ready()
 
+    def stored(self) -> int:
+        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with without_proxy.open(f"http://{self.server.monitors[0]}/jsz?streams=true", timeout=TIMEOUT) as response:
+            [account] = json.load(response)["account_details"]
+        return sum(stream["state"]["last_seq"] for stream in account["stream_detail"])
+
+
+@contextmanager
+def programs(options: argparse.Namespace, needs_nats: bool, nats_flag: str) -> Iterator[None]:
+    """Builds `options.key_load`, and `options.nats` if it is needed."""
+    if needs_nats:
+        try:
+            options.nats = packages.nats_server(packages.ROOT / "target/compare")
+        except packages.Unavailable as why:
+            raise Broken(f"cannot build NATS; pass {nats_flag} 0 to leave it out: {why}") from None
+
+    with scratch(options) as directory:
+        options.key_load = str(directory / "key_load")
+        output(["go", "build", "-C", str(Path(__file__).with_name("key_load")), "-o", options.key_load])
+        yield
+
 
 @contextmanager
 def empty_caudal(options: argparse.Namespace, keys: int, is_indexed: bool = True) -> Iterator[CaudalStore]:
@@ -185,10 +216,15 @@ def filled_caudal(options: argparse.Namespace, keys: int, is_indexed: bool = Tru
 
 
 @contextmanager
-def filled_nats(options: argparse.Namespace, keys: int) -> Iterator[Store]:
+def empty_nats(options: argparse.Namespace, keys: int, is_synced: bool = False) -> Iterator[Store]:
     with scratch(options) as directory:
         (directory / "nats").mkdir()
-        with closing(Nats(directory / "nats", 1, options.nats, synced=False)) as server:
-            store = NatsStore(options, keys, server)
-            store.run("write", batch=500)
-            yield store
+        with closing(Nats(directory / "nats", 1, options.nats, synced=is_synced)) as server:
+            yield NatsStore(options, keys, server)
+
+
+@contextmanager
+def filled_nats(options: argparse.Namespace, keys: int) -> Iterator[Store]:
+    with empty_nats(options, keys) as store:
+        store.run("write", batch=500)
+        yield store

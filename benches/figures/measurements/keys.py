@@ -18,28 +18,18 @@ the median, minimum and maximum of the repeats.
 """
 
 import argparse
-from collections import defaultdict
-from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
-from pathlib import Path
-
-from benches.compare import packages
-from tests.testbed import Broken
 
 from .arguments import add_caudal, add_count
-from .brokers import output
 from .builds import Sample
-from .key_stores import Store, empty_caudal, filled_caudal, filled_nats
-from .results import report, spread
-from .system import scratch
+from .key_stores import Store, empty_caudal, filled_caudal, filled_nats, programs
+from .results import report
+from .turns import Case, measure_in_turns
 
 ROWS = ("gets", "zstd", "large", "restart", "produce", "disk")
 MANY_KEYS = 100
 WARM_UP_SECONDS = 1
-
-# What a line of the output is about, and the function that measures it once.
-Case = tuple[dict[str, object], Callable[[], Sample]]
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -52,16 +42,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_count(parser, "--callers", 16, "concurrent calls, each on its own connection")
     add_count(parser, "--seconds", 3, "duration of each run of gets")
     add_count(parser, "--repeats", 3, "repeats")
-
-
-def measure_in_turns(options: argparse.Namespace, cases: list[Case]) -> None:
-    series: list[dict[str, list[float]]] = [defaultdict(list) for _ in cases]
-    for _ in range(options.repeats):
-        for (_, measure), metrics in zip(cases, series):
-            for name, value in measure().items():
-                metrics[name].append(value)
-    for (subject, _), metrics in zip(cases, series):
-        report(subject | {name: spread(values) for name, values in metrics.items()})
 
 
 def gets(options: argparse.Namespace) -> None:
@@ -123,15 +103,8 @@ def disk(options: argparse.Namespace) -> None:
 def run(options: argparse.Namespace) -> None:
     options.large_keys = options.large_keys or 10 * options.keys
     options.nats_keys = options.keys if options.nats_keys is None else options.nats_keys
-    if options.nats_keys and {"gets", "restart"} & set(options.only):
-        try:
-            options.nats = packages.nats_server(packages.ROOT / "target/compare")
-        except packages.Unavailable as why:
-            raise Broken(f"cannot build NATS; pass --nats-keys 0 to leave it out: {why}") from None
-
-    with scratch(options) as directory:
-        options.key_load = str(directory / "key_load")
-        output(["go", "build", "-C", str(Path(__file__).with_name("key_load")), "-o", options.key_load])
+    needs_nats = bool(options.nats_keys and {"gets", "restart"} & set(options.only))
+    with programs(options, needs_nats, "--nats-keys"):
         gets(options)
         for row in (restart, produce, disk):
             if row.__name__ in options.only:

@@ -1,4 +1,4 @@
-// Caudal's Get and DescribeTopics, over as much of HTTP/2 as one call at a time needs.
+// Caudal's Get, Publish and DescribeTopics, over as much of HTTP/2 as one call at a time needs.
 package main
 
 import (
@@ -96,7 +96,7 @@ func (c *grpcClient) receive() ([]byte, error) {
 	}
 }
 
-// Returns a function that calls the method. Its response is valid until the next call.
+// Returns a function that calls the method. A request must fit a frame of 16 KiB. A response is valid until the next call.
 func grpcMethod(server connection, method string) func(request []byte) ([]byte, error) {
 	window := binary.BigEndian.AppendUint32(nil, windowBytes)
 	c := grpcClient{connection: server, output: []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")}
@@ -135,6 +135,52 @@ func grpcGetter(server connection) getter {
 		// results, latest, record, value
 		eachField(response, []uint64{1, 1, 3, 2}, func(_ uint64, value []byte) { found(value) })
 		return err
+	}
+}
+
+// Appends a record to a PublishRequest or a ConditionalWrite.
+func appendRecord(message, key, value, id []byte) []byte {
+	var buffer [2 * valueBytes]byte
+	record := appendField(appendField(buffer[:0], 1, key), 2, value)
+	if len(id) > 0 {
+		record = appendField(record, 5, id)
+	}
+	return appendField(message, 2, record)
+}
+
+func grpcPublisher(server connection) publisher {
+	publish := grpcMethod(server, "StreamService/Publish")
+	var request, value, id []byte
+	return func(numbers []int) (stored, duplicates int) {
+		request = appendField(request[:0], 1, []byte(*topic))
+		for _, number := range numbers {
+			value, id = appendValue(value[:0], number), appendId(id[:0], number)
+			request = appendRecord(request, value[:keyBytes], value, id)
+		}
+		response, err := publish(request)
+		check(err)
+
+		// positions, duplicate
+		eachField(response, []uint64{1}, func(uint64, []byte) { stored++ })
+		eachField(response, []uint64{1, 3}, func(uint64, []byte) { duplicates++ })
+		return stored - duplicates, duplicates
+	}
+}
+
+func grpcUpdater(server connection) updater {
+	publish := grpcMethod(server, "StreamService/Publish")
+	var write, request []byte
+	return func(key, value []byte, version string) (next string, err error) {
+		write = appendRecord(appendField(write[:0], 1, []byte(*topic)), key, value, nil)
+		if *isConditional {
+			write = appendField(write, 3, []byte(version))
+			request = appendField(request[:0], 3, write)
+		} else {
+			request = write
+		}
+		response, err := publish(request)
+		eachField(response, []uint64{3}, func(_ uint64, text []byte) { next = string(text) })
+		return next, err
 	}
 }
 

@@ -1,4 +1,5 @@
-// The client of keys.py: writes a record for each key, and gets and verifies random ones. It prints one line of JSON.
+// The client of keys.py and ids.py. This file writes a record for each key, and gets and verifies random ones. A load prints one
+// line of JSON.
 //
 // Both systems get the same kind of client: each caller has a connection, and encodes its requests by hand. Full libraries would
 // use more CPU time than the servers.
@@ -28,16 +29,16 @@ const (
 
 var (
 	address      = flag.String("address", "", "of the server")
-	protocol     = flag.String("protocol", "", "to write: kafka or nats; to get: grpc, nats or nats-multi")
-	topic        = flag.String("topic", "", "the topic, or the bucket of NATS")
-	keys         = flag.Int("keys", 0, "the number of keys")
+	protocol     = flag.String("protocol", "", "to write: kafka or nats; to get: grpc, nats or nats-multi; otherwise grpc or nats")
+	topic        = flag.String("topic", "", "the topic, or the bucket or stream of NATS")
+	keys         = flag.Int("keys", 0, "the number of keys; update: of each caller")
 	partitions   = flag.Int("partitions", 1, "write: partitions of the topic")
 	batchRecords = flag.Int("batch", 100, "write: the average number of records in a batch")
 	usesZstd     = flag.Bool("zstd", false, "write: compress the batches")
 	indexAddress = flag.String("index-address", "", "write: the gRPC address at which to wait for the index")
-	callers      = flag.Int("callers", 1, "get: concurrent calls")
-	keysPerCall  = flag.Int("per-call", 1, "get: keys in each call")
-	seconds      = flag.Float64("seconds", 1, "get: duration")
+	callers      = flag.Int("callers", 1, "concurrent calls, except for write")
+	keysPerCall  = flag.Int("per-call", 1, "get, publish, repeat: keys or records in each call")
+	seconds      = flag.Float64("seconds", 1, "get, publish, update: duration")
 	firstKey     = flag.Int("key", 0, "first: the number of the key to get")
 )
 
@@ -120,7 +121,7 @@ func getLoad() any {
 		log.Fatalf("a call needs %d distinct keys", *keysPerCall)
 	}
 	var total atomic.Int64
-	end := time.Now().Add(time.Duration(*seconds * float64(time.Second)))
+	end := endOfLoad()
 	elapsed := concurrently(*callers, func(server connection) {
 		get := getters[*protocol](server)
 		for numbers := []int(nil); time.Now().Before(end); numbers = numbers[:0] {
@@ -155,9 +156,11 @@ func firstLoad() any {
 
 func main() {
 	flag.Parse()
-	load := map[string]func() any{"write": writeLoad, "get": getLoad, "first": firstLoad}[flag.Arg(0)]
+	load := map[string]func() any{
+		"write": writeLoad, "get": getLoad, "first": firstLoad, "publish": publishLoad, "repeat": repeatLoad, "update": updateLoad,
+	}[flag.Arg(0)]
 	if load == nil {
-		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first")
+		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first|publish|repeat|update")
 		flag.PrintDefaults()
 		os.Exit(2)
 	}

@@ -1,8 +1,9 @@
-// Puts and direct gets on a key-value bucket of NATS JetStream.
+// Puts, updates and direct gets on a key-value bucket of NATS JetStream, and publishes to a stream.
 package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -13,6 +14,9 @@ import (
 // The stream that the clients of NATS create for a bucket.
 const bucketSettings = `{"name":"KV_%s","subjects":["$KV.%[1]s.>"],"storage":"file","max_msgs_per_subject":1,"discard":"new",` +
 	`"allow_direct":true,"allow_rollup_hdrs":true,"deny_delete":true}`
+
+// It remembers ids for seven days, as Caudal does. The default is two minutes.
+const streamSettings = `{"name":"%s","subjects":["%[1]s"],"storage":"file","duplicate_window":604800000000000}`
 
 type natsClient struct {
 	connection
@@ -31,6 +35,17 @@ func (c *natsClient) request(prefix string, key, payload []byte) {
 	c.output = append(append(append(c.output, "PUB "...), prefix...), key...)
 	c.output = append(append(append(c.output, ' '), c.inbox...), ' ')
 	c.output = append(strconv.AppendInt(c.output, int64(len(payload)), 10), "\r\n"...)
+	c.output = append(append(c.output, payload...), "\r\n"...)
+}
+
+// The same with one header.
+func (c *natsClient) requestWithHeader(prefix string, key []byte, name string, value, payload []byte) {
+	headerBytes := len("NATS/1.0\r\n: \r\n\r\n") + len(name) + len(value)
+	c.output = append(append(append(c.output, "HPUB "...), prefix...), key...)
+	c.output = append(append(append(c.output, ' '), c.inbox...), ' ')
+	c.output = append(strconv.AppendInt(c.output, int64(headerBytes), 10), ' ')
+	c.output = append(strconv.AppendInt(c.output, int64(headerBytes+len(payload)), 10), "\r\nNATS/1.0\r\n"...)
+	c.output = append(append(append(append(c.output, name...), ": "...), value...), "\r\n\r\n"...)
 	c.output = append(append(c.output, payload...), "\r\n"...)
 }
 
@@ -84,10 +99,15 @@ func checkAcknowledgement(payload []byte) {
 	}
 }
 
+// Creates the stream, unless it exists.
+func (c *natsClient) create(name, settings string) {
+	c.request("$JS.API.STREAM.CREATE."+name, nil, fmt.Appendf(nil, settings, *topic))
+	check(c.exchange(1, checkAcknowledgement))
+}
+
 func natsWriter(server connection) writer {
 	c := newNatsClient(server)
-	c.request("$JS.API.STREAM.CREATE.KV_"+*topic, nil, fmt.Appendf(nil, bucketSettings, *topic))
-	check(c.exchange(1, checkAcknowledgement))
+	c.create("KV_"+*topic, bucketSettings)
 	var value []byte
 	return func(first, end int) error {
 		for number := first; number < end; number++ {
@@ -95,6 +115,47 @@ func natsWriter(server connection) writer {
 			c.request(c.keySubject, value[:keyBytes], value)
 		}
 		return c.exchange(end-first, checkAcknowledgement)
+	}
+}
+
+// A request for each record, all in one write and to one subject.
+func natsPublisher(server connection) publisher {
+	c := newNatsClient(server)
+	c.create(*topic, streamSettings)
+	var value, id []byte
+	return func(numbers []int) (stored, duplicates int) {
+		for _, number := range numbers {
+			value, id = appendValue(value[:0], number), appendId(id[:0], number)
+			if len(id) > 0 {
+				c.requestWithHeader(*topic, nil, "Nats-Msg-Id", id, value)
+			} else {
+				c.request(*topic, nil, value)
+			}
+		}
+		check(c.exchange(len(numbers), func(acknowledgement []byte) {
+			checkAcknowledgement(acknowledgement)
+			if bytes.Contains(acknowledgement, []byte(`"duplicate"`)) {
+				duplicates++
+			}
+		}))
+		return len(numbers) - duplicates, duplicates
+	}
+}
+
+// A version is the sequence number of the key's last message. Every write is conditional.
+func natsUpdater(server connection) updater {
+	c := newNatsClient(server)
+	c.create("KV_"+*topic, bucketSettings)
+	return func(key, value []byte, version string) (next string, err error) {
+		c.requestWithHeader(c.keySubject, key, "Nats-Expected-Last-Subject-Sequence", []byte(cmp.Or(version, "0")), value)
+		check(c.exchange(1, func(acknowledgement []byte) {
+			if bytes.Contains(acknowledgement, []byte(`"error"`)) {
+				err = fmt.Errorf("NATS reports %s", acknowledgement)
+			}
+			_, rest, _ := bytes.Cut(acknowledgement, []byte(`"seq":`))
+			next = string(bytes.Trim(rest, " }"))
+		}))
+		return next, err
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/hex"
 	"log"
 	"math/rand/v2"
 	"strconv"
@@ -38,6 +39,24 @@ func appendValue(buffer []byte, number int) []byte {
 		}
 	}
 	return append(buffer, padding...)
+}
+
+// With -ids, appends an id that looks like a random UUID.
+func appendId(buffer []byte, number int) []byte {
+	if !*usesIds {
+		return buffer
+	}
+	var source rand.PCG
+	source.Seed(uint64(number), 1)
+	var bits [16]byte
+	big.PutUint64(bits[:], source.Uint64())
+	big.PutUint64(bits[8:], source.Uint64())
+
+	buffer = hex.AppendEncode(buffer, bits[:4])
+	for _, group := range [][]byte{bits[4:6], bits[6:8], bits[8:10], bits[10:]} {
+		buffer = hex.AppendEncode(append(buffer, '-'), group)
+	}
+	return buffer
 }
 
 // The number of the key that has this value. Exits if there is none.
