@@ -51,6 +51,11 @@ pub(crate) fn wall_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
+/// An id that no other record has.
+pub(crate) fn unique_id() -> String {
+    uuid::Uuid::new_v4().to_string()
+}
+
 /// A random number for the spread of waiting times and for the choice of a partition. Never use it for secrets: if the system
 /// has no random numbers, it comes from the clock.
 pub(crate) fn random() -> u64 {

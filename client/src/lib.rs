@@ -52,6 +52,7 @@
 //! |---|---|
 //! | connect with credentials, or before the cluster is up | [`Profile`], [`ClientBuilder`], [`ClientBuilder::wait_for_cluster`] |
 //! | read the latest record of a key, or its history | [`Client::get`], [`Client::history`] |
+//! | store a retried record once, or write only if a key is unchanged | [`Client::publish`], [`Client::publish_if`], [`Client::update`] |
 //! | keep the latest value of each key in memory, with the feature `schemas` | `Client::table` |
 //! | shut down gracefully | [`Control`] |
 //! | serve a readiness probe or metrics | [`Status`] |
@@ -86,7 +87,8 @@
 
 // These modules make decisions and do no input or output; time and random numbers are arguments: `batcher`, `partitioner`,
 // `partition_queue`, `sequence`, `retry`, `metadata`, `cursor`, `membership`, `commits`. These modules do the input and
-// output: `client`, `connection`, `security`, `producer/`, `consumer/`, `queue/`, `transaction/`, `admin`, `offsets`, `keys`.
+// output: `client`, `connection`, `security`, `producer/`, `consumer/`, `queue/`, `transaction/`, `admin`, `offsets`, `keys`,
+// `publish`.
 mod admin;
 pub mod administration;
 mod alarm;
@@ -115,6 +117,7 @@ mod outgoing;
 mod partition_queue;
 mod partitioner;
 mod producer;
+mod publish;
 mod queue;
 mod record;
 mod repeated_request;
@@ -144,8 +147,9 @@ pub use group::{Assignor, GroupConfig, NewOffset, Subscription};
 pub use keys::Table;
 pub use keys::{ReadBatch, TopicReader, TopicReaderBuilder, VersionedRecord};
 pub use producer::{Producer, ProducerBuilder, TrySendError};
+pub use publish::{RecordPosition, VersionedWrite};
 pub use queue::{Confirmation, QueueMessage, QueueReceiver, QueueReceiverBuilder};
-pub use record::{Header, NewHeader, NewRecord, Record};
+pub use record::{Header, NewHeader, NewRecord, PublishRecord, Record};
 pub use security::Profile;
 pub use status::{PartitionStatus, Status};
 pub use transaction::{

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_proto::record_id;
 
 /// A header of a record to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +83,19 @@ impl<'a> NewRecord<'a> {
         NewRecord { timestamp_ms: Some(timestamp_ms), ..self }
     }
 
+    /// Adds an id of 1 to 255 bytes, with which the record is stored only once for its topic and key. Call it last: only
+    /// [`Client::publish`](crate::Client::publish) and [`Client::publish_if`](crate::Client::publish_if) accept the result,
+    /// because producers and transactions do not check ids.
+    ///
+    /// ```compile_fail
+    /// # async fn run(producer: caudal_client::Producer) {
+    /// producer.send(caudal_client::NewRecord::to("payments").id("pay-1041")).await;
+    /// # }
+    /// ```
+    pub fn id(self, id: &'a str) -> PublishRecord<'a> {
+        PublishRecord { record: self, id: Some(id) }
+    }
+
     /// The record as a consumer would read it from this position, for the unit tests of a handler. Its timestamp is 0 unless
     /// one is set.
     ///
@@ -102,6 +116,19 @@ impl<'a> NewRecord<'a> {
             value: self.value.map(copy),
             headers: self.headers.iter().map(header).collect(),
         }
+    }
+}
+
+/// A record that may have an id, from [`NewRecord::id`] or, without one, from `NewRecord::into`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PublishRecord<'a> {
+    pub(crate) record: NewRecord<'a>,
+    pub(crate) id: Option<&'a str>,
+}
+
+impl<'a> From<NewRecord<'a>> for PublishRecord<'a> {
+    fn from(record: NewRecord<'a>) -> Self {
+        PublishRecord { record, id: None }
     }
 }
 
@@ -140,6 +167,12 @@ impl Record {
     /// Whether it has a key and a null value: in a compacted topic, the key was deleted. An empty value is not null.
     pub fn is_tombstone(&self) -> bool {
         self.key.is_some() && self.value.is_none()
+    }
+
+    /// The id with which it, or the record that it is a copy of, was published. The id is stored in a header, but sending that
+    /// header again does not deduplicate a record: only [`NewRecord::id`] does.
+    pub fn id(&self) -> Option<&str> {
+        str::from_utf8(self.header(record_id::HEADER)?).ok()
     }
 
     /// The value of the last header with this name; `None` if there is none, or its value is null.

@@ -8,6 +8,7 @@ mod groups;
 mod log;
 mod meta;
 mod produce;
+mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -63,6 +64,8 @@ pub(crate) struct FakePartition {
 
 /// The whole state, behind one lock.
 pub(crate) struct State {
+    /// The results of the next calls of `Publish`.
+    pub(crate) publish_responses: VecDeque<Result<wire::PublishResponse, tonic::Status>>,
     pub(crate) addresses: Vec<String>,
     pub(crate) topics: BTreeMap<String, FakeTopic>,
     /// The faults of the next batches, in the order they arrive.
@@ -140,6 +143,7 @@ impl Cluster {
             refuse_calls: VecDeque::new(),
             create_delay: Duration::ZERO,
             group_requests: Vec::new(),
+            publish_responses: VecDeque::new(),
             coordinator: 0,
             groups: BTreeMap::new(),
             cut_off: None,
@@ -156,6 +160,7 @@ impl Cluster {
                 .add_service(InterceptedService::new(groups::service(broker.clone()), broker.clone()))
                 .add_service(InterceptedService::new(meta::metadata_service(broker.clone()), broker.clone()))
                 .add_service(InterceptedService::new(meta::topic_service(broker.clone()), broker.clone()))
+                .add_service(stream::service(broker.clone()))
                 .add_service(wire::access_service_server::AccessServiceServer::new(broker))
                 .serve_with_incoming(TcpListenerStream::new(listener));
             tokio::spawn(server);

@@ -13,6 +13,7 @@ mod logs;
 mod members;
 mod network;
 mod producer;
+mod publish;
 mod retries;
 mod security;
 mod services;
