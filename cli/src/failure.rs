@@ -26,6 +26,8 @@ pub(crate) enum Code {
     Disk = 5,
     /// `get`: a key has no record.
     NoRecord = 6,
+    /// `produce --expect`: the key has another version.
+    Conflict = 7,
     /// `serve`: a thread panicked. Rust programs end with this code then.
     Panicked = 101,
     /// `dev` with a command: the cluster has failed. This code and the next two are those of `env` and `timeout`.

@@ -31,6 +31,8 @@ pub struct Input {
     pub value: Option<Vec<u8>>,
     /// In order. A value of `None` is null.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
+    /// The record's id. No format sets it.
+    pub id: Option<String>,
     /// The input line on which the record begins, from 1.
     pub line: u64,
 }

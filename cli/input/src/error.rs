@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::limits::{COLUMNS_MAX, EXCERPT_CHARS, RECORD_BYTES_MAX, TOTALS_MAX};
+use crate::limits::{COLUMNS_MAX, EXCERPT_CHARS, RECORD_BYTES_MAX, RECORD_ID_BYTES_MAX, TOTALS_MAX};
 
 /// Why an input cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -110,11 +110,21 @@ pub enum Problem {
     EmptyKey(String),
     #[error("the document has no field {0:?} with a string or a 64-bit integer: check --key-column")]
     MissingKey(String),
+    #[error("the id column {0:?} is empty: omit the row with --skip-lines, or choose another --id-field")]
+    EmptyId(String),
+    #[error("the document has no field {0:?} with a string or a 64-bit integer: check --id-field")]
+    MissingId(String),
+    #[error("the id has {0} bytes, and the limit is {RECORD_ID_BYTES_MAX}: choose another --id-field")]
+    LongId(usize),
     #[error("invalid JSON: {0}")]
     Json(String),
 }
 
 impl Problem {
+    pub(crate) fn of_id(id: &str) -> Option<Problem> {
+        (id.len() > RECORD_ID_BYTES_MAX).then_some(Problem::LongId(id.len()))
+    }
+
     pub(crate) fn at(self, line: u64) -> Error {
         Error::At { line, problem: Box::new(self) }
     }

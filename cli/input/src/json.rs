@@ -69,6 +69,7 @@ enum Place {
 struct Documents {
     text: Text,
     key_field: Option<String>,
+    id_field: Option<String>,
     copy: Option<Box<dyn Reader>>,
     place: Place,
     /// The line on which the current document begins.
@@ -120,6 +121,7 @@ impl Documents {
         Documents {
             text,
             key_field: options.key_column.clone(),
+            id_field: options.id_field.clone(),
             copy: None,
             place: Place::Beginning,
             line: 1,
@@ -189,16 +191,25 @@ impl Documents {
             let near = excerpt(String::from_utf8_lossy(near).trim());
             Problem::Json(format!("{cause} near `{near}`")).at(self.line + lines as u64)
         };
-        let key = match &self.key_field {
-            None => serde_json::from_slice(&self.raw).map(|IgnoredAny| None).map_err(invalid)?,
-            Some(field) => match serde_json::from_slice::<Value>(&self.raw).map_err(invalid)?.get(field) {
-                Some(Value::String(text)) if !text.is_empty() => Some(text.clone()),
-                Some(Value::Number(number)) if !number.is_f64() => Some(number.to_string()),
-                _ => return Err(Problem::MissingKey(field.clone()).at(self.line)),
-            },
+        let document = if self.key_field.is_some() || self.id_field.is_some() {
+            serde_json::from_slice(&self.raw).map_err(invalid)?
+        } else {
+            serde_json::from_slice(&self.raw).map(|IgnoredAny| Value::Null).map_err(invalid)?
         };
+
+        let text = |field: &String, missing: fn(String) -> Problem| match document.get(field) {
+            Some(Value::String(text)) if !text.is_empty() => Ok(text.clone()),
+            Some(Value::Number(number)) if !number.is_f64() => Ok(number.to_string()),
+            _ => Err(missing(field.clone()).at(self.line)),
+        };
+        let key = self.key_field.as_ref().map(|field| text(field, Problem::MissingKey)).transpose()?;
+        let id = self.id_field.as_ref().map(|field| text(field, Problem::MissingId)).transpose()?;
+        if let Some(problem) = id.as_deref().and_then(Problem::of_id) {
+            return Err(problem.at(self.line));
+        }
+
         let record =
-            Record { line: self.line, key: key.map(String::into_bytes), value: self.compact.clone() };
+            Record { line: self.line, key: key.map(String::into_bytes), id, value: self.compact.clone() };
         self.raw.clear();
         self.compact.clear();
         Ok(record)

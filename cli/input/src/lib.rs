@@ -31,6 +31,8 @@ pub struct Record {
     pub line: u64,
     /// The text of the key column, if there is one.
     pub key: Option<Vec<u8>>,
+    /// The text of the id column, if there is one.
+    pub id: Option<String>,
     /// JSON on one line.
     pub value: Vec<u8>,
 }

@@ -3,6 +3,9 @@
 /// A row or a document. It is the size of the largest batch, and bounds what an unclosed quote can consume.
 pub(crate) const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// The broker's limit for a record's id.
+pub(crate) const RECORD_ID_BYTES_MAX: usize = 255;
+
 /// The fields of a row; as many as Excel has columns.
 pub(crate) const COLUMNS_MAX: usize = 16_384;
 

@@ -7,11 +7,13 @@ use encoding_rs::Encoding;
 
 use crate::date::DateFormat;
 
-/// How to read an input. Only the first two fields apply to JSON.
+/// How to read an input. Only the first three fields apply to JSON.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The column or top-level field that becomes the key.
     pub key_column: Option<String>,
+    /// The column or top-level field that becomes the record's id.
+    pub id_field: Option<String>,
     /// The encoding of an input without a byte order mark.
     pub encoding: Option<Charset>,
     /// What separates fields.

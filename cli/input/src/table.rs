@@ -22,6 +22,7 @@ use self::body::Body;
 use self::check::{Check, Checked};
 use self::column::{Column, Marks};
 use self::rows::Row;
+use self::selection::Selection;
 use self::value::Type;
 use crate::date::DateFormat;
 use crate::encoding::{self, Text};
@@ -39,7 +40,7 @@ pub(crate) fn open(
     let encoding = encoding::choose(&source.beginning()?, options.encoding)?;
     let text = || Text::new(source.clone(), encoding);
     let layout = Arc::new(layout::detect(&text, &mut options, &mut warnings)?);
-    let (columns, key) = selection::select(&unique_names(&layout.header), &options)?;
+    let Selection { columns, key, id } = selection::select(&unique_names(&layout.header), &options)?;
 
     let body = |totals: &[u64]| Body::new(text(), layout.clone(), &options, totals);
     let check = Check {
@@ -47,6 +48,7 @@ pub(crate) fn open(
         header: &layout.header,
         columns: &columns,
         key,
+        id,
         options: &options,
         progress: checked,
     };
@@ -71,6 +73,7 @@ pub(crate) fn open(
             fields,
             key,
             key_format: key_format.cloned(),
+            id,
             nulls: options.nulls.clone(),
             remaining,
             copy,
@@ -152,6 +155,7 @@ struct Records {
     key: Option<usize>,
     /// Converts a key whose schema is a date or a time. Other keys keep their text.
     key_format: Option<DateFormat>,
+    id: Option<usize>,
     nulls: Vec<String>,
     remaining: u64,
     copy: Option<Box<dyn Reader>>,
@@ -185,7 +189,8 @@ impl Reader for Records {
                 let converted = self.key_format.as_ref().and_then(|format| format.convert(text));
                 converted.map_or_else(|| text.into(), String::into_bytes)
             });
-            group.push(Record { line: row.line, key, value: json.clone() });
+            let id = self.id.map(|index| value::without_formula(row.trimmed(index)).to_owned());
+            group.push(Record { line: row.line, key, id, value: json.clone() });
             bytes += json.len();
             self.remaining -= 1;
         }

@@ -28,6 +28,7 @@ fn options(flags: &str) -> Options {
         let (name, value) = flag.split_once(' ').unwrap_or((flag, ""));
         match name {
             "key-column" => options.key_column = Some(value.to_owned()),
+            "id-field" => options.id_field = Some(value.to_owned()),
             "encoding" => options.encoding = Some(value.parse().unwrap()),
             "delimiter" => options.delimiter = Some(value.parse().unwrap()),
             "quotes" => options.quotes = value.parse().unwrap(),

@@ -19,7 +19,7 @@ use crate::signals::{EndSignals, unless_signal};
 use crate::values::{parse_duration, show_duration, show_size};
 
 /// How long a load waits for a signal before it commits.
-const SIGNAL_GRACE: Duration = Duration::from_millis(100);
+pub(super) const SIGNAL_GRACE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Atomic loads")]
@@ -85,7 +85,7 @@ pub(super) async fn run(
     if context.json { context.print_json(&document) } else { Ok(()) }
 }
 
-fn nothing_produced(context: &Context, failure: Failure) -> Failure {
+pub(super) fn nothing_produced(context: &Context, failure: Failure) -> Failure {
     if failure.code() == Code::Interrupted {
         context.note("interrupted; nothing was produced");
     }

@@ -144,6 +144,7 @@ impl ExportArgs {
     pub(super) async fn open(
         &self,
         context: &Context,
+        id_field: Option<String>,
         encoder: Option<Arc<Encoder>>,
         KeyRules { rejection, is_compacted }: KeyRules,
     ) -> Result<Option<Export>, Failure> {
@@ -156,7 +157,7 @@ impl ExportArgs {
             .as_fd()
             .try_clone_to_owned()
             .map_err(|error| Failure::io("cannot read stdin", error))?;
-        let mut options = self.options();
+        let mut options = Options { id_field, ..self.options() };
         if let Some(encoder) = &encoder {
             encoder.add_time_fields(&mut options);
         }

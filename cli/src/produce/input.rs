@@ -51,8 +51,8 @@ pub(super) fn read_export(mut export: Export) -> Result<Receiver, Failure> {
     })
 }
 
-pub(super) fn of_record(Record { line, key, value }: Record) -> Input {
-    Input { line, key, value: Some(value), ..Input::default() }
+pub(super) fn of_record(Record { line, key, id, value }: Record) -> Input {
+    Input { line, key, id, value: Some(value), ..Input::default() }
 }
 
 /// Encodes the records of another receiver, up to the first that does not match its schema.

@@ -11,6 +11,7 @@ mod due;
 mod encode;
 mod export;
 mod flight;
+mod guarded;
 mod input;
 mod keys;
 mod ledger;
@@ -39,6 +40,8 @@ const EXAMPLES: &str = r"Examples:
   caudal produce orders --input csv --dry-run < orders.csv
   caudal produce orders --input csv --key-column 'Order ID' --column Date=date:%d.%m.%Y < orders.csv
   caudal produce orders --input csv --encode --rename-column 'Order ID=id' --skip-column Notes < orders.csv
+  caudal produce orders --input csv --id-field 'Order ID' < orders.csv
+  echo 'alice' | caudal produce bookings -k car-42 --expect none
   caudal produce orders --input csv --atomic < orders.csv
   caudal produce contacts --input json --key-column id < contacts.json
   caudal produce orders --encode < orders.jsonl
@@ -91,6 +94,8 @@ pub(crate) struct Args {
     print: Option<Printer>,
     #[command(flatten)]
     schemas: encode::EncodeArgs,
+    #[command(flatten)]
+    guard: guarded::GuardArgs,
     #[command(flatten)]
     atomic: atomic::AtomicArgs,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use super::export::{Export, print_summary};
 use super::flight::Flight;
 use super::ledger::{FailedRange, Ledger};
 use super::resume::Resume;
-use super::{Args, atomic, document, input, keys};
+use super::{Args, atomic, document, guarded, input, keys};
 use crate::bench::Progress;
 use crate::clock;
 use crate::context::{Context, tell};
@@ -86,6 +86,9 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Some(opened) if args.atomic.atomic => {
             atomic::run(context, &args, opened.groups, opened.skipped_rows, &mut signals).await
         }
+        Some(opened) if args.guard.is_set() => {
+            guarded::run(context, &args, opened.groups, opened.skipped_rows, &mut signals).await
+        }
         Some(opened) => stream(context, args, opened, &mut signals).await,
         None => Ok(()),
     }
@@ -105,7 +108,9 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
     let encoder = Encoder::load(context, args).await?.map(Arc::new);
     if args.export.dry_run {
         let rules = keys::rules(context, args, encoder.is_some()).await.unwrap_or_default();
-        if let Some(export) = args.export.open(context, encoder.clone(), rules).await? {
+        if let Some(export) =
+            args.export.open(context, args.guard.id_field.clone(), encoder.clone(), rules).await?
+        {
             return export.preview(context).await.map(|()| None);
         }
     }
@@ -122,7 +127,7 @@ async fn open(context: &Context, args: &Args) -> Result<Option<Opened>, Failure>
     let parses_json = args.format.is_json || (encoder.is_some() && !args.format.steps.has_key);
     let said = Context { quiet: context.quiet || parses_json, ..context.clone() };
     let rules = keys::rules(context, args, true).await.unwrap_or_default();
-    let export = args.export.open(context, encoder.clone(), rules).await?;
+    let export = args.export.open(context, args.guard.id_field.clone(), encoder.clone(), rules).await?;
     let skipped_rows = export.as_ref().map_or(0, Export::skipped_rows);
     let (skipped, mut groups) = match export {
         Some(export) => (Some(export.skipped), input::read_export(export)?),

@@ -28,6 +28,7 @@ pub(super) struct Check<'a> {
     pub(super) header: &'a [String],
     pub(super) columns: &'a [Column],
     pub(super) key: Option<usize>,
+    pub(super) id: Option<usize>,
     pub(super) options: &'a Options,
     pub(super) progress: &'a AtomicU64,
 }
@@ -121,7 +122,15 @@ impl Check<'_> {
                 if self.key == Some(index) {
                     problem.get_or_insert(Problem::EmptyKey(column.name.clone()).at(row.line));
                 }
+                if self.id == Some(index) {
+                    problem.get_or_insert(Problem::EmptyId(column.name.clone()).at(row.line));
+                }
                 continue;
+            }
+            if self.id == Some(index)
+                && let Some(too_long) = Problem::of_id(value::without_formula(text))
+            {
+                problem.get_or_insert(too_long.at(row.line));
             }
             let amount = column.observe(row.line, text).unwrap_or_else(|error| {
                 // An omitted column is still read, because its amounts can reveal a total.

@@ -1,4 +1,4 @@
-//! Applies the flags that name columns: their types, their new names, the omitted ones, and the key.
+//! Applies the flags that name columns: their types, their new names, the omitted ones, the key and the id.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,14 @@ use super::single_spaced;
 use crate::options::Declared;
 use crate::{Error, Options};
 
-/// The columns before the first pass, and the position of the key column.
-pub(super) fn select(names: &[String], options: &Options) -> Result<(Vec<Column>, Option<usize>), Error> {
+/// The columns before the first pass, and the positions of the key and the id among them.
+pub(super) struct Selection {
+    pub(super) columns: Vec<Column>,
+    pub(super) key: Option<usize>,
+    pub(super) id: Option<usize>,
+}
+
+pub(super) fn select(names: &[String], options: &Options) -> Result<Selection, Error> {
     // A flag may use the name in the file or the new one. The former has precedence, so that names can be swapped.
     let mut fields = names.to_vec();
     for rename in &options.renames {
@@ -17,6 +23,7 @@ pub(super) fn select(names: &[String], options: &Options) -> Result<(Vec<Column>
     }
     let find = |name: &str| position(names, &fields, name);
     let key = options.key_column.as_deref().map(find).transpose()?;
+    let id = options.id_field.as_deref().map(find).transpose()?;
 
     let mut skipped = BTreeSet::new();
     for name in &options.skip_columns {
@@ -50,7 +57,7 @@ pub(super) fn select(names: &[String], options: &Options) -> Result<(Vec<Column>
         }
         columns.push(column);
     }
-    Ok((columns, key))
+    Ok(Selection { columns, key, id })
 }
 
 /// Finds a column that the user named. Case matters only if it distinguishes columns.

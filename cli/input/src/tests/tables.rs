@@ -288,6 +288,21 @@ fn a_key_is_the_text_of_its_field() {
 }
 
 #[test]
+fn every_record_needs_an_id_that_the_broker_accepts() {
+    let ids = |output: Output| output.records.into_iter().map(|it| it.id.unwrap()).collect::<Vec<_>>();
+    assert_eq!(ids(csv("ID,b\n007,1\n=\"8\",1", "--id-field id --skip-column id").unwrap()), ["007", "8"]);
+    assert_eq!(ids(json(r#"[{"id":"a"},{"id":7}]"#, "--id-field id").unwrap()), ["a", "7"]);
+
+    for id in [String::new(), "x".repeat(256)] {
+        let of_csv = csv(format!("id,b\na,1\n{id},2\nc,7"), "--id-field id").unwrap_err();
+        let of_json = json(format!("{{\"id\":1}}\n\n{{\"id\":\"{id}\"}}"), "--id-field id").unwrap_err();
+        for error in [of_csv, of_json] {
+            assert!(error.starts_with("input line 3: ") && error.contains("--id-field"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn unusable_input_is_rejected_with_its_cause() {
     for (input, flags, cause) in [
         (&b""[..], "", "is empty"),
