@@ -223,6 +223,19 @@ def test_the_programs_print_what_the_guide_shows(project: Project, broker: Broke
     assert_output_as_in_the_guide(project, broker)
 
 
+def test_a_publisher_retries_and_stores_its_records_once(project: Project, broker: Broker) -> None:
+    with project.start("publish", broker.address) as publisher:
+        assert publisher.exit_code() == 0, publisher.log()
+
+    address = broker.address
+    broker.kill()
+    with project.start("publish", address) as publisher:
+        publisher.wait_for("retrying")
+        broker.start()
+        assert (publisher.exit_code(), publisher.output()) == (0, PUBLISHED), publisher.log()
+    assert broker.must("consume", "shipments", "-e").decode().split() == ["packed", "shipped"]
+
+
 def test_the_programs_work_on_a_secured_cluster(project: Project, secured: Broker, tmp_path: Path) -> None:
     assert_output_as_in_the_guide(project, secured, login(tmp_path))
 
