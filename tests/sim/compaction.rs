@@ -23,7 +23,11 @@ fn one_broker_keeps_the_newest_record_of_each_key() {
 
 #[test]
 fn three_brokers_keep_the_newest_record_of_each_key() {
-    run(scenarios(WorkloadKind::Compaction, 3), (6, 60), &["fetched clean files", "damaged clean files"]);
+    run(
+        scenarios(WorkloadKind::Compaction, 3),
+        (6, 60),
+        &["fetched clean files", "damaged clean files", "reads of held records"],
+    );
 }
 
 #[test]

@@ -12,7 +12,7 @@ mod store;
 mod writer;
 
 pub(crate) use self::file::Unreadable;
-pub use self::format::{StoredBatch, Summary, pack_batches, unpack_batches};
+pub use self::format::{Held, StoredBatch, Summary, pack_batches, unpack_batches};
 pub(crate) use self::inspect::first_clean_offset;
 pub use self::inspect::{CleanFileContents, inspect_clean_file};
 pub(crate) use self::layout::{Piece, Source};

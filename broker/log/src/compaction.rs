@@ -4,7 +4,7 @@ use caudal_broker_base::ids::Offset;
 use caudal_broker_base::trusted_time::Now;
 
 use crate::CleanProgress;
-use crate::limits::CLEAN_AGE_MS_MIN;
+use crate::limits::{CLEAN_AGE_MS_MIN, ID_CLEANINGS_PER_WINDOW, ID_GRACE_MS_MIN, ID_OVERDUE_MS_MAX};
 
 /// The compaction settings of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +27,40 @@ impl Default for CompactionConfig {
             delete_retention_ms,
         }
     }
+}
+
+impl CompactionConfig {
+    /// The longest time between the held batches of one file. It is half the grace period, so that a file has expired
+    /// completely when its first batch is due, and the next file is not due at once.
+    pub fn held_ms(&self, id_window_ms: i64) -> i64 {
+        self.id_grace_ms(id_window_ms) / 2
+    }
+
+    /// How long a record may be held after its id has expired.
+    fn id_grace_ms(&self, id_window_ms: i64) -> i64 {
+        let allowed = self.max_lag_ms.saturating_sub(id_window_ms).max(ID_OVERDUE_MS_MAX);
+        (id_window_ms / ID_CLEANINGS_PER_WINDOW).min(allowed).max(ID_GRACE_MS_MIN)
+    }
+}
+
+/// The new target for records with ids, which is above `ids_to`; `None` if no release is due.
+///
+/// Append times never decrease, so every id below the result has expired. If `is_urgent`, there is no grace period.
+pub fn ids_to(
+    progress: &CleanProgress,
+    (config, id_window_ms): (CompactionConfig, i64),
+    ids_to: Offset,
+    is_urgent: bool,
+    now: &Now,
+) -> Option<Offset> {
+    let mut expired = (progress.held.iter())
+        .filter(|held| held.next > ids_to.0)
+        .take_while(|held| held.last_append_time <= now.ago(id_window_ms));
+    let oldest = expired.next()?;
+    let newest = expired.last().unwrap_or(oldest);
+
+    let overdue = now.ago(id_window_ms.saturating_add(config.id_grace_ms(id_window_ms)));
+    (is_urgent || oldest.first_append_time <= overdue).then_some(Offset(newest.next))
 }
 
 /// The new target, which is above `clean_to`; `None` if no cleaning is due.
@@ -62,7 +96,7 @@ mod tests {
     use caudal_broker_base::ids::Index;
 
     use super::*;
-    use crate::SegmentFacts;
+    use crate::{Held, SegmentFacts};
 
     const NEVER: CompactionConfig = CompactionConfig {
         dirty_ratio_ppm: 1_000_000,
@@ -95,6 +129,32 @@ mod tests {
         now_ms: i64,
     ) -> Option<i64> {
         clean_to(progress, config, (Offset(0), Offset(committed)), false, &Now::at(now_ms, 0)).map(|to| to.0)
+    }
+
+    #[test]
+    fn whole_files_are_released_after_the_id_window_and_a_grace_period() {
+        let held = |n: i64| Held {
+            first: n * 10,
+            next: n * 10 + 5,
+            first_append_time: n * 5000,
+            last_append_time: n * 5000 + 4000,
+        };
+        let progress = CleanProgress { held: (0..3).map(held).collect(), ..CleanProgress::default() };
+        let target = |current, is_urgent, now_ms| {
+            ids_to(&progress, (NEVER, 80_000), Offset(current), is_urgent, &Now::at(now_ms, 0)).map(|to| to.0)
+        };
+
+        assert_eq!([target(0, false, 89_999), target(0, false, 90_000)], [None, Some(15)]);
+        assert_eq!([target(15, false, 99_999), target(15, false, 100_000)], [None, Some(25)]);
+        assert_eq!([target(0, true, 83_999), target(0, true, 84_000)], [None, Some(5)]);
+        assert_eq!(target(25, true, 999_999), None);
+    }
+
+    #[test]
+    fn the_maximum_lag_shortens_the_grace_period() {
+        let week = 168 * ID_OVERDUE_MS_MAX;
+        assert_eq!(NEVER.id_grace_ms(week), 21 * ID_OVERDUE_MS_MAX);
+        assert_eq!(CompactionConfig { max_lag_ms: week, ..NEVER }.id_grace_ms(week), ID_OVERDUE_MS_MAX);
     }
 
     #[test]

@@ -60,7 +60,7 @@ mod written_ends;
 pub use aside::{is_aside, set_aside};
 pub use caudal_broker_fs::{DiskFs, File, FileCache, FileCacheLimit, Fs, Location, Map, OpenMode};
 pub use clean::{
-    CleanError, CleanFileContents, CleanPlan, CleanProgress, CleanStatus, CleanWriter, Fingerprint,
+    CleanError, CleanFileContents, CleanPlan, CleanProgress, CleanStatus, CleanWriter, Fingerprint, Held,
     PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,
 };
 pub use damage::{Hole, OffsetRange};

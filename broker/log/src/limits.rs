@@ -145,6 +145,15 @@ pub const CLEAN_CHECKPOINTS_MAX: usize = 16;
 /// Younger records are never cleaned, so that a consumer which keeps up receives every record.
 pub const CLEAN_AGE_MS_MIN: i64 = 2000;
 
+/// Records with expired ids are cleaned about this often per id window, because the keys of the whole window are read each time.
+pub const ID_CLEANINGS_PER_WINDOW: i64 = 8;
+
+/// How long records with expired ids may wait for that cleaning after `max.compaction.lag.ms`.
+pub const ID_OVERDUE_MS_MAX: i64 = 60 * 60 * 1000;
+
+/// They may always wait this long, so that a short window does not give each batch a file of its own.
+pub const ID_GRACE_MS_MIN: i64 = 1000;
+
 /// How many transactions that span several segments a log remembers the markers of, so that no read loads all their indexes again.
 pub const LONG_TRANSACTIONS_REMEMBERED: usize = 1024;
 

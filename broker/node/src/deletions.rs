@@ -14,6 +14,7 @@ use caudal_broker_state::TopicConfig;
 pub(crate) enum Target {
     LogStart,
     CleanTo,
+    IdsTo,
     TombstonesTo,
 }
 

@@ -545,6 +545,7 @@ pub struct CleanOrder {
     pub clean_to: Offset,
     pub remove_to: Offset,
     pub tombstones_to: Offset,
+    pub ids_to: Offset,
     /// The last entry that is committed and applied here, and the last stable offset there.
     pub applied: Index,
     pub committed: Offset,

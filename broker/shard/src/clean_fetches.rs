@@ -56,6 +56,7 @@ impl Store {
         let damaged =
             || std::io::Error::other("the records from another replica do not match their checksums");
         writer.plan.clean_to = writer.plan.clean_to.max(Offset(range.clean_to));
+        writer.plan.ids_to = writer.plan.ids_to.max(Offset(range.ids_to));
         for batch in unpack_batches(range.batches).ok_or_else(damaged)? {
             writer.push(&batch, Offset(range.next), now_ms, |_| true)?;
         }
@@ -75,11 +76,12 @@ pub(super) type Fallback = (Arc<DiscardedLogs>, Survivors);
 pub(super) fn read_range(
     reader: &Reader,
     (first, next): (Offset, Offset),
-    clean_to: Offset,
+    targets: (Offset, Offset),
     fallback: Option<&Fallback>,
 ) -> Option<peer::CleanRange> {
+    let (Offset(clean_to), Offset(ids_to)) = targets;
     let response =
-        peer::CleanRange { first: first.0, response: true, clean_to: clean_to.0, ..Default::default() };
+        peer::CleanRange { first: first.0, response: true, clean_to, ids_to, ..Default::default() };
     let lacks_to = |to: Offset| peer::CleanRange { next: to.min(next).0, lacks: true, ..response.clone() };
     let found = |scanned: Scanned| peer::CleanRange {
         next: scanned.next.0,
@@ -91,7 +93,7 @@ pub(super) fn read_range(
         // The damage lies further on: after a gap, or where the marker of a transaction may be.
         Err(ReadError::Damaged { first: damaged, .. }) if damaged >= next => None,
         Err(ReadError::Damaged { first: damaged, .. }) if damaged > first => {
-            read_range(reader, (first, damaged), clean_to, fallback)
+            read_range(reader, (first, damaged), targets, fallback)
         }
         Err(ReadError::Damaged { last, .. }) => {
             let Some((logs, survivors)) = fallback else { return Some(lacks_to(last.plus(1))) };
@@ -145,7 +147,7 @@ impl Shard {
         });
         if let Some(range) = not_lost.or(again) {
             mark!("cleaner: missing records are fetched");
-            self.start_fetch(partition, range, progress);
+            self.start_fetch(now, partition, range, progress);
             self.request_next(now, partition);
         }
     }
@@ -171,17 +173,23 @@ impl Shard {
             return self.skip_next(now, partition);
         }
         tracing::warn!(%partition, first = %range.first, last = %range.last, "giving up records that no replica has, as requested");
-        self.start_fetch(partition, range, &progress);
+        self.start_fetch(now, partition, range, &progress);
         self.store(now, partition, peer::CleanRange { next: range.last.0 + 1, ..Default::default() }, true);
         true
     }
 
-    fn start_fetch(&mut self, partition: PartitionId, range: OffsetRange, progress: &CleanProgress) {
+    fn start_fetch(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        range: OffsetRange,
+        progress: &CleanProgress,
+    ) {
         let Some(open) = self.logs.get_mut(&partition) else { return };
         let Some(cleaning) = &mut open.cleaning else { return };
         let plan = CleanPlan {
             clean_to: cleaning.order.clean_to.max(progress.clean_to),
-            ..plan(&open.config, progress)
+            ..plan(&open.config, progress, now)
         };
         self.compacted.activities += 1;
         self.compacted.fetching.insert(partition);
@@ -392,9 +400,10 @@ impl Shard {
         };
 
         let ordered = open.cleaning.as_ref().map(|cleaning| cleaning.order.clean_to).unwrap_or_default();
-        let clean_to = ordered.max(open.clean_progress(now).clean_to);
+        let progress = open.clean_progress(now);
+        let targets = (ordered.max(progress.clean_to), progress.ids_to);
         let is_own = to.0 == open.meta.replica_id;
-        self.work_on(partition, Work::ReadClean { to, range, clean_to, can_wait, fallback, is_own });
+        self.work_on(partition, Work::ReadClean { to, range, targets, can_wait, fallback, is_own });
         true
     }
 }

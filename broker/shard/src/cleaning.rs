@@ -76,9 +76,9 @@ pub(super) enum Activity {
 
 impl OpenLog {
     pub(super) fn clean_progress(&self, now: Now) -> CleanProgress {
-        let tombstones_to =
-            self.cleaning.as_ref().map(|cleaning| cleaning.order.tombstones_to).unwrap_or_default();
-        self.log.clean_progress(now.ago(self.config.compaction.delete_retention_ms), tombstones_to)
+        let CleanOrder { tombstones_to, ids_to, .. } =
+            self.cleaning.as_ref().map(|cleaning| cleaning.order).unwrap_or_default();
+        self.log.clean_progress(now.ago(self.config.compaction.delete_retention_ms), tombstones_to, ids_to)
     }
 }
 
@@ -195,12 +195,12 @@ impl Shard {
         self.compacted.activities += 1;
         cleaning.activity = Activity::Run(self.compacted.activities);
         let reserve = Some(paths::clean_reserve_path(&self.root));
-        let plan = CleanPlan { clean_to, reserve, ..plan(&open.config, progress) };
+        let plan = CleanPlan { clean_to, reserve, ..plan(&open.config, progress, now) };
         let parts = (open.log.reader(), open.log.clean_writer(progress.log_start, plan));
         let dirty_percent =
             dirty_percent(&open.config, progress, now) + 100 * u64::from(self.full.contains_key(&partition));
         let task =
-            CleanTask::new((partition, self.compacted.activities), parts, progress.clean_end, dirty_percent);
+            CleanTask::new((partition, self.compacted.activities), parts, progress.map_from(), dirty_percent);
         let task = if has_work { task } else { task.only_reserving() };
         self.effects.push_back(ShardEffect::Clean(Box::new(task)));
     }
@@ -278,7 +278,7 @@ impl Shard {
 }
 
 /// The plan for the clean files of a topic, without anything that depends on the activity.
-pub(super) fn plan(config: &TopicConfig, progress: &CleanProgress) -> CleanPlan {
+pub(super) fn plan(config: &TopicConfig, progress: &CleanProgress, now: Now) -> CleanPlan {
     let retention_ms = config.retention_ms.filter(|_| config.deletes);
     // A file ends when the next batch might not fit. On a full disk, the one file in the reserve must still replace a segment.
     let batch_bytes = config.max_message_bytes as u64;
@@ -287,6 +287,9 @@ pub(super) fn plan(config: &TopicConfig, progress: &CleanProgress) -> CleanPlan 
         file_bytes: config.segment_bytes.min(CLEAN_FILE_BYTES)
             + if has_large_batches { batch_bytes } else { 0 },
         file_ms: retention_ms.map_or(i64::MAX, |ms| (ms / CLEAN_FILES_PER_RETENTION).max(1000)),
+        held_ms: config.compaction.held_ms(config.id_window_ms()),
+        ids_expired_ms: now.ago(config.id_window_ms()),
+        ids_to: progress.ids_to,
         clean_to: progress.clean_to,
         tombstones_to: progress.tombstones_to,
         ..CleanPlan::default()

@@ -53,7 +53,8 @@ pub(super) enum Work {
     ReadClean {
         to: ReplicaId,
         range: (Offset, Offset),
-        clean_to: Offset,
+        /// The `clean_to` and the `ids_to` that the log here may have reached.
+        targets: (Offset, Offset),
         can_wait: bool,
         fallback: Option<Box<Fallback>>,
         /// Whether that is the replica here, which searches its discarded logs.
@@ -113,7 +114,7 @@ impl LogRead {
                 let verified = attempt(|| Ok::<_, ()>(step.run(&reader))).unwrap_or_default();
                 ShardInput::Verified(partition, Box::new(verified))
             }
-            Work::ReadClean { to, range, clean_to, fallback, is_own, .. } => {
+            Work::ReadClean { to, range, targets, fallback, is_own, .. } => {
                 // A failed read does not prove that the records are missing, so the response covers no offsets.
                 let empty = || peer::CleanRange {
                     first: range.0.0,
@@ -121,7 +122,7 @@ impl LogRead {
                     response: true,
                     ..Default::default()
                 };
-                let read = || read_range(&reader, range, clean_to, fallback.as_deref()).ok_or(());
+                let read = || read_range(&reader, range, targets, fallback.as_deref()).ok_or(());
                 let range = attempt(read).unwrap_or_else(empty);
                 if is_own {
                     return ShardInput::Clean(partition, CleanStep::Searched { own: to, range });

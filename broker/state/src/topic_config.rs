@@ -234,7 +234,6 @@ impl TopicConfig {
             return Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why));
         }
         config.validation.check()?;
-        config.keep_ids_from_compaction();
         Ok(config)
     }
 

@@ -4,21 +4,27 @@ use std::sync::Arc;
 
 use caudal_broker::ids::PartitionId;
 use caudal_broker::log::{Fs, OpenMode, Pace, ReadError};
+use caudal_broker::node::{Acks, Batch, Call, Input};
+use caudal_broker::shard::ShardInput;
 use caudal_broker::state::Catalog;
 use caudal_harness::history::RecordId;
-use caudal_proto::batch::{Builder, Codec};
+use caudal_proto::batch::{self, Builder, Codec};
 
 use super::cluster::{Cluster, EAGER, home, partitions};
 use super::model::read;
 use crate::agreement::catalog;
 use crate::broker::SHARDS;
 use crate::faults::Fault;
+use crate::replies::Waiting;
 use crate::rng::Rng;
 use crate::rot::AtOnce;
 use crate::runner::Workload;
 use crate::runner::healing::Healing;
 use crate::runner::scenario::Scenario;
 use crate::world::{PARTITIONS, World, partition_id};
+
+/// Long enough for several cleanings, and short enough to pass several times in a run.
+const ID_WINDOW_MS: i64 = 8000;
 
 /// Few keys are frequent, many are rare, and some records have none.
 fn with_keys(records: &[RecordId], timestamp: i64, padding: usize) -> (Builder, Codec) {
@@ -45,6 +51,9 @@ pub(crate) struct Chaos {
     /// Whether the policy may contain `delete`. Otherwise the log start must stay, although the retention is short.
     deletes: bool,
     damages_files: bool,
+    has_ids: bool,
+    /// Otherwise ids expire by a time that the checks do not know.
+    has_true_clocks: bool,
 }
 
 impl Chaos {
@@ -55,12 +64,18 @@ impl Chaos {
         let deletes = rng.once_in(3);
         world.allows_trims = deletes;
         let retention = ("retention.ms", if deletes { "16000" } else { "1000" });
-        let mut cluster = Cluster::new(world, &[&EAGER[..], &[retention]].concat());
+        let has_ids = Rng::new(seed, "compaction with ids").once_in(2);
+        let window = ID_WINDOW_MS.to_string();
+        let mut settings = [&EAGER[..], &[retention]].concat();
+        settings.extend(has_ids.then_some(("dedup.window.ms", window.as_str())));
+        let mut cluster = Cluster::new(world, &settings);
         let is_compacted =
             |catalog: Arc<Catalog>| catalog.topic("t").is_some_and(|topic| topic.config.compacts);
         assert!(catalog(&cluster.world.hosts).is_some_and(is_compacted), "seed {seed}");
         cluster.key_map.bytes = 16 * [4, 8, 16, 4096][rng.below(4) as usize];
-        Chaos { cluster, rng, deletes, damages_files: scenario.has(Fault::BadCleanFile) }
+        let damages_files = scenario.has(Fault::BadCleanFile);
+        let has_true_clocks = !scenario.has(Fault::WrongClock);
+        Chaos { cluster, rng, deletes, damages_files, has_ids, has_true_clocks }
     }
 }
 
@@ -82,6 +97,7 @@ impl Workload for Chaos {
             120 => self.alter(),
             121 if self.deletes => world.trim(),
             122..128 if self.damages_files => self.damage(at),
+            128..140 if self.has_ids => self.produce_with_ids(),
             _ => self.pulse(),
         }
     }
@@ -130,6 +146,25 @@ impl Chaos {
         world.hosts[at].planned = true;
     }
 
+    /// Sends a batch with ids to a leader. The model learns from the log whether it was written.
+    fn produce_with_ids(&mut self) {
+        let partition = self.some_partition();
+        let world = &mut self.cluster.world;
+        let leads = |at: &usize| world.probe(*at, partition).is_some_and(|probe| probe.ready);
+        let Some(leader) = world.unpaused().into_iter().find(leads) else { return };
+
+        // These numbers are above those of the writers' records.
+        let first = (1 + self.rng.below(1 << 30)) << 32;
+        let records: Vec<RecordId> = (first..=first + self.rng.below(3)).collect();
+        let (builder, codec) = with_keys(&records, world.now.wall_ms, self.rng.below(200) as usize);
+        let bytes = batch::mark_ids(builder.finish(codec, None).expect("a small batch"));
+        let batch = Batch::new(batch::check(&bytes).expect("a batch"), bytes);
+
+        let ticket = world.ticket(leader, Waiting::Other);
+        let call = Call::Produce { partition, batch, acks: Acks::All };
+        world.input(leader, partition, ShardInput::Machine(Input::Call(ticket, call)));
+    }
+
     fn some_partition(&mut self) -> PartitionId {
         partition_id(if self.cluster.world.heavy { 0 } else { self.rng.below(PARTITIONS as u64) as u32 })
     }
@@ -139,6 +174,8 @@ impl Chaos {
         let id = self.some_partition();
         let (cluster, rng) = (&mut self.cluster, &mut self.rng);
         cluster.observe();
+        let expired_ms =
+            if self.has_true_clocks { cluster.world.now.wall_ms - ID_WINDOW_MS } else { i64::MAX };
         let replicas = cluster.replicas(id);
         let term =
             replicas.iter().filter_map(|at| cluster.world.probe(*at, id)).map(|probe| probe.term).max();
@@ -150,13 +187,16 @@ impl Chaos {
             let skipped = if rng.once_in(3) { rng.below(model.records.len() as u64 + 1) as i64 } else { 0 };
             let from = view.log_start.0 + skipped;
             let checked = match read(&reader, from, end, 1 << rng.below(18)) {
-                Ok(records) => model.check(&records, (from, end), Some(view.epoch) < term),
+                Ok(records) => (model.check(&records, (from, end), Some(view.epoch) < term)).and_then(|()| {
+                    model.check_ids(&records, (from, reader.superseded_to().0.min(end)), expired_ms)
+                }),
                 // The records are being fetched; after healing all must be there.
                 Err(ReadError::Damaged { .. }) if cluster.world.founders > 1 => continue,
                 Err(_) if cluster.world.hosts[at].planned => continue,
                 Err(error) => Err(error.to_string()),
             };
             cluster.world.coverage.counts.add("complete reads", 1);
+            cluster.world.coverage.counts.add("reads of held records", checked.clone().unwrap_or(0));
             let failure = checked.err().map(|why| format!("broker {at}, {id}, read of {from}..{end}: {why}"));
             cluster.world.wrong.extend(failure);
         }

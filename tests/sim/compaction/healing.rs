@@ -28,6 +28,10 @@ impl Healing for Cluster {
     fn retry(&mut self) {
         self.world.retry_writes();
         self.alter(&EAGER);
+        // A rebuilt catalog has the default of seven days.
+        if self.models.values().any(|model| !model.with_ids.is_empty()) {
+            self.alter(&[("dedup.window.ms", "1000")]);
+        }
         partitions().for_each(|id| self.replicas(id).into_iter().for_each(|at| self.scrub(at, id)));
     }
 

@@ -64,6 +64,8 @@ pub(crate) fn read(reader: &Reader, from: i64, end: i64, max_bytes: usize) -> Re
 #[derive(Default)]
 pub(crate) struct Model {
     pub(crate) records: BTreeMap<i64, Record>,
+    /// The append times of the records with ids, by offset.
+    pub(super) with_ids: BTreeMap<i64, i64>,
     /// The highest committed log start.
     pub(crate) start: i64,
     /// The offset after the known entries.
@@ -91,6 +93,10 @@ impl Model {
                 let start = i64::from_le_bytes(entry.payload[..].try_into().expect("an offset"));
                 self.start = self.start.max(start);
             } else if entry.count > 0 {
+                if Header::parse(&entry.payload).is_ok_and(|header| header.has_ids()) {
+                    let offsets = entry.base_offset.0..entry.next_offset().0;
+                    self.with_ids.extend(offsets.map(|offset| (offset, entry.append_time)));
+                }
                 let numbered = (entry.base_offset.0..).zip(decode(&entry.payload));
                 self.records.extend(numbered.map(|(offset, record)| (offset, Record { offset, ..record })));
             }
@@ -132,6 +138,26 @@ impl Model {
         }
         Ok(())
     }
+
+    /// Checks that a range has every record with an id that was appended after `expired_ms`. Returns how many of them are
+    /// superseded.
+    pub(super) fn check_ids(
+        &self,
+        read: &[Record],
+        (from, end): (i64, i64),
+        expired_ms: i64,
+    ) -> Result<u64, String> {
+        let newest = self.newest(from, end);
+        let in_range = self.with_ids.range(from.max(self.start).min(end)..end);
+        let mut superseded = 0;
+        for (offset, _) in in_range.filter(|(_, append_time)| **append_time > expired_ms) {
+            if read.binary_search_by_key(offset, |record| record.offset).is_err() {
+                return Err(format!("{:?} is removed before its id has expired", self.records[offset]));
+            }
+            superseded += u64::from(!newest.iter().any(|record| record.offset == *offset));
+        }
+        Ok(superseded)
+    }
 }
 
 /// Checks the searches of a log against all its records.
@@ -161,6 +187,16 @@ pub(crate) fn check_searches(reader: &Reader, records: &[Record], end: i64) -> R
         return Err(format!("the newest record is found at {found:?}, not {expected:?}"));
     }
     Ok(())
+}
+
+#[test]
+fn a_record_that_is_removed_within_the_id_window_is_detected() {
+    let all = [0, 1].map(|offset| Record { offset, key: Some(vec![1]), ..Record::default() });
+    let model =
+        Model { records: (0..).zip(all.clone()).collect(), with_ids: [(0, 50)].into(), ..Model::default() };
+    assert_eq!(model.check_ids(&all, (0, 2), 49), Ok(1));
+    assert!(model.check_ids(&all[1..], (0, 2), 49).is_err());
+    assert_eq!(model.check_ids(&all[1..], (0, 2), 50), Ok(0));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod damage;
 mod durability;
+mod ids;
 mod last_copies;
 mod reading;
 mod recovery;

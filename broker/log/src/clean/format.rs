@@ -30,7 +30,8 @@ pub struct Summary {
     /// The offset after the last one that it covers.
     #[prost(int64, tag = "4")]
     pub next: i64,
-    /// No record of the file has a successor with the same key below this offset. 0 in a file that was fetched.
+    /// No record of the file has a successor with the same key below this offset, unless it is held. 0 in a file that was
+    /// fetched.
     #[prost(int64, tag = "5")]
     pub mapped_to: i64,
     /// The leader's targets when the file was written.
@@ -63,6 +64,26 @@ pub struct Summary {
     /// The progress of this replica's cleaning, the oldest first. Only the list in the newest file counts.
     #[prost(message, repeated, tag = "17")]
     pub checkpoints: Vec<Checkpoint>,
+    /// The leader's target when the file was written.
+    #[prost(int64, tag = "18")]
+    pub ids_to: i64,
+    #[prost(message, optional, tag = "19")]
+    pub held: Option<Held>,
+}
+
+/// The records with ids that a file has from `ids_to` on. They are kept whether or not they are superseded.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Held {
+    #[prost(int64, tag = "1")]
+    pub first: i64,
+    /// The offset after the last one.
+    #[prost(int64, tag = "2")]
+    pub next: i64,
+    /// When the leader appended the first and the last one.
+    #[prost(int64, tag = "3")]
+    pub first_append_time: i64,
+    #[prost(int64, tag = "4")]
+    pub last_append_time: i64,
 }
 
 /// At this time, the replica had cleaned everything below this offset.
@@ -113,6 +134,11 @@ impl Summary {
         }
         let summary = rest.get(..length as usize).and_then(|content| Summary::decode(content).ok());
         summary.filter(|summary| (0..summary.next).contains(&summary.first)).ok_or(SummaryError::Damaged)
+    }
+
+    /// No record of the file, held or not, has a successor with the same key below this offset.
+    pub(crate) fn unique_to(&self) -> Offset {
+        Offset(self.held.map_or(self.mapped_to, |held| held.first.min(self.mapped_to)))
     }
 
     /// The length of the whole file.
@@ -245,7 +271,9 @@ mod tests {
     #[test]
     fn no_changed_bit_of_the_largest_summary_or_of_a_block_header_passes() {
         let checkpoints = vec![Checkpoint { offset: -1, time_ms: -1 }; CLEAN_CHECKPOINTS_MAX];
-        let summary = Summary { partition: vec![7; 20], next: i64::MAX, checkpoints, ..Summary::default() };
+        let held = Some(Held { first: -1, next: -1, first_append_time: -1, last_append_time: -1 });
+        let summary =
+            Summary { partition: vec![7; 20], next: i64::MAX, checkpoints, held, ..Summary::default() };
         let block = Block { position: 1024, length: 5, crc: 6, next: Offset(7), max_timestamp: 8 };
         let (summary_bytes, block_bytes) = (summary.to_bytes(), block.to_bytes(3));
         assert_eq!(Summary::parse(&summary_bytes), Ok(summary));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::Offset;
 
 use super::file::CleanFile;
+use super::format::Held;
 use crate::{Head, LogStart, OffsetRange};
 
 /// The part of a clean file that no newer file covers.
@@ -18,6 +19,14 @@ pub(crate) struct Piece {
 impl Piece {
     pub(super) fn is_whole(&self) -> bool {
         (self.first.0, self.next.0) == (self.file.summary.first, self.file.summary.next)
+    }
+
+    /// The held records of its file, unless all of them are hidden or below the log start.
+    pub(super) fn held(&self, log_start: Offset) -> Option<Held> {
+        let held = self.file.summary.held?;
+        let first = held.first.max(self.first.0).max(log_start.0);
+        let next = held.next.min(self.next.0);
+        (first < next).then_some(Held { first, next, ..held })
     }
 }
 
@@ -138,7 +147,12 @@ impl Layout {
         self.pieces.last().map_or(Offset(i64::MIN), |piece| piece.next)
     }
 
-    /// Below this offset, clean files cover everything and hold only the newest record of each key.
+    /// The held records of each piece, in ascending order.
+    pub(super) fn held(&self) -> impl Iterator<Item = Held> {
+        self.pieces.iter().filter_map(|piece| piece.held(self.log_start))
+    }
+
+    /// Below this offset, clean files cover everything, and have only held records and the newest record of each key.
     pub(crate) fn clean_end(&self) -> Offset {
         let (mut end, mut mapped_to) = (self.log_start, Offset(i64::MAX));
         for piece in &self.pieces {

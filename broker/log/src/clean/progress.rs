@@ -2,7 +2,7 @@
 
 use caudal_broker_base::ids::{Index, Offset, ReplicaId};
 
-use super::format::{Summary, digest_of};
+use super::format::{Held, Summary, digest_of};
 use super::layout::{Layout, Piece};
 use crate::damage::Damage;
 use crate::segment::SEGMENT_HEADER_BYTES;
@@ -12,12 +12,15 @@ use crate::{Log, OffsetRange, Reader, SegmentFacts};
 /// The state of one replica's clean files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CleanProgress {
-    /// Below this offset, only the newest record of each key is left.
+    /// Below this offset, only held records and the newest record of each key are left.
     pub clean_end: Offset,
     /// The highest targets that a file records.
     pub clean_to: Offset,
     pub tombstones_to: Offset,
-    /// The clean end of `delete.retention.ms` ago, as far as no segment has the records below it any more.
+    pub ids_to: Offset,
+    /// The records that each file keeps for their ids, in ascending order.
+    pub held: Vec<Held>,
+    /// The clean end of `delete.retention.ms` ago, as far as no record below it is held or is still in a segment.
     pub expired_to: Offset,
     pub log_start: Offset,
     pub segments_start: Offset,
@@ -44,7 +47,7 @@ pub struct CleanProgress {
 /// Replicas whose clean files have the same scope must have the same digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fingerprint {
-    /// A hash of the range of offsets and of the target for tombstones.
+    /// A hash of the range of offsets, the target for tombstones and the first held offset.
     pub scope: u64,
     pub digest: u64,
 }
@@ -68,12 +71,13 @@ pub struct PieceFacts {
     pub mapped_to: Offset,
     pub first_tombstone: Option<Offset>,
     pub first_undecodable: Option<Offset>,
+    pub first_held: Option<Offset>,
     pub needs_rewrite: bool,
 }
 
 impl Log {
-    /// `expired_ms` is the time `delete.retention.ms` ago; `tombstones_to` is the leader's target.
-    pub fn clean_progress(&self, expired_ms: i64, tombstones_to: Offset) -> CleanProgress {
+    /// `expired_ms` is the time `delete.retention.ms` ago; `tombstones_to` and `ids_to` are the leader's targets.
+    pub fn clean_progress(&self, expired_ms: i64, tombstones_to: Offset, ids_to: Offset) -> CleanProgress {
         let (layout, missing) = (self.shared.clean.layout(), self.shared.missing());
         self.forget_repaired(&missing);
         let has_damaged_segments = self.is_damaged();
@@ -82,6 +86,8 @@ impl Log {
         let tombstones_to = tombstones_to.max(highest(|summary| summary.tombstones_to));
         let expired = state.checkpoints.iter().take_while(|checkpoint| checkpoint.time_ms <= expired_ms);
         let expired_to = expired.fold(tombstones_to, |to, checkpoint| to.max(Offset(checkpoint.offset)));
+        let held: Vec<Held> = layout.held().collect();
+        let unique_to = held.first().map_or(clean_end, |held| clean_end.min(Offset(held.first)));
         let undecodable = summaries(&layout).find_map(|summary| summary.first_undecodable);
         let first_tombstone = summaries(&layout).find_map(|summary| summary.first_tombstone);
         let sealed = self.segments().into_iter().filter(|segment| segment.sealed);
@@ -93,7 +99,10 @@ impl Log {
             clean_end,
             clean_to: highest(|summary| summary.clean_to),
             tombstones_to,
-            expired_to: expired_to.min(clean_end).min(layout.segments_start),
+            // A record that is held below a removed tombstone would bring its key back.
+            ids_to: ids_to.max(highest(|summary| summary.ids_to)).max(tombstones_to),
+            held,
+            expired_to: expired_to.min(unique_to).min(layout.segments_start),
             log_start: layout.log_start,
             segments_start: layout.segments_start,
             clean_bytes: clean_bytes(&layout),
@@ -222,7 +231,18 @@ impl CleanProgress {
     pub fn has_work(&self, clean_to: Offset) -> bool {
         self.clean_end < clean_to.max(self.clean_to)
             || self.first_tombstone.is_some_and(|first| first < self.tombstones_to)
+            || self.first_released().is_some()
             || self.needs_rewrite
+    }
+
+    /// The offset from which the next run must map keys. Nothing records which of the held records are superseded.
+    pub fn map_from(&self) -> Offset {
+        self.first_released().map_or(self.clean_end, |first| first.min(self.clean_end))
+    }
+
+    /// The first held record, if the target no longer protects it.
+    fn first_released(&self) -> Option<Offset> {
+        self.held.first().map(|held| Offset(held.first)).filter(|first| *first < self.ids_to)
     }
 }
 
@@ -301,6 +321,7 @@ impl Reader {
             mapped_to: Offset(piece.file.summary.mapped_to),
             first_tombstone: piece.file.summary.first_tombstone.map(Offset),
             first_undecodable: piece.file.summary.first_undecodable.map(Offset),
+            first_held: piece.held(layout.log_start).map(|held| Offset(held.first)),
             needs_rewrite: needs_rewrite(piece),
         });
         facts.collect()
@@ -343,8 +364,9 @@ pub(crate) fn clean_bytes(layout: &Layout) -> u64 {
 fn fingerprint(layout: &Layout, tombstones_to: Offset) -> Option<Fingerprint> {
     // What a file has below the log start depends on whether it was written before the log start moved.
     let first = layout.pieces.first().filter(|piece| piece.first >= layout.log_start)?.first;
-    let bounds = [first, layout.end(), tombstones_to];
-    let scope = bounds.into_iter().fold(0_u64, |hash, offset| digest_of(hash.cast_signed() ^ offset.0));
+    let first_held = layout.held().next().map(|held| Offset(held.first));
+    let bounds = [first, layout.end(), tombstones_to].into_iter().chain(first_held);
+    let scope = bounds.fold(0_u64, |hash, offset| digest_of(hash.cast_signed() ^ offset.0));
     Some(Fingerprint {
         scope,
         digest: summaries(layout).fold(0, |sum, summary| sum.wrapping_add(summary.digest)),

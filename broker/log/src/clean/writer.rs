@@ -12,7 +12,7 @@ use caudal_proto::batch::{RecordKey, Unpacked};
 
 use self::blocks::BlockFile;
 use super::file::CleanFile;
-use super::format::{Checkpoint, StoredBatch, Summary, digest_of};
+use super::format::{Checkpoint, Held, StoredBatch, Summary, digest_of};
 use super::store::CleanStore;
 use crate::limits::{CLEAN_CHECKPOINTS_MAX, INFLATE_BYTES_MAX};
 use crate::{Fatal, Log, OpenMode, ReadError, is_no_space, paths};
@@ -24,10 +24,14 @@ pub struct CleanPlan {
     pub file_bytes: u64,
     /// The longest time between the first and the last batch of a file, in ms. Retention deletes whole files.
     pub file_ms: i64,
+    /// The same for its held batches, which are released together. The time up to `ids_expired_ms` does not count.
+    pub held_ms: i64,
+    pub ids_expired_ms: i64,
     /// See [`Summary`].
     pub mapped_to: Offset,
     pub clean_to: Offset,
     pub tombstones_to: Offset,
+    pub ids_to: Offset,
     /// A file that holds disk space for one clean file, to be used on a full disk. Only one thread may use it.
     pub reserve: Option<PathBuf>,
 }
@@ -96,8 +100,13 @@ impl CleanWriter {
         !self.store.is_leased_to(self.lease)
     }
 
-    /// Adds the records of a batch from the position to before `until` for which `keep` returns `true`. Returns `false` if the
-    /// batch cannot be decoded: it is then kept whole.
+    /// Whether records of a batch stay for their ids, even if they are superseded.
+    pub fn holds(&self, batch: &StoredBatch) -> bool {
+        batch.header.has_ids() && batch.next() > self.plan.ids_to
+    }
+
+    /// Adds the records of a batch from the position to before `until` that are held, or for which `keep` returns `true`.
+    /// Returns `false` if the batch cannot be decoded: it is then kept whole.
     ///
     /// # Errors
     /// See [`CleanError`]. The writer must be dropped.
@@ -108,14 +117,16 @@ impl CleanWriter {
         now_ms: i64,
         mut keep: impl FnMut(RecordKey<'_>) -> bool,
     ) -> Result<bool, CleanError> {
-        let is_full =
-            self.file.as_ref().is_some_and(|file| file.size_with(batch.bytes.len()) > self.plan.file_bytes);
-        let spans = self.first_append_time.map(|first| batch.append_time.saturating_sub(first));
-        if is_full || spans.is_some_and(|ms| ms > self.plan.file_ms) {
+        if self.needs_new_file(batch) {
             self.finish(now_ms)?;
         }
+
+        let held_from = if self.holds(batch) { self.plan.ids_to.0 } else { i64::MAX };
         let (range, summary) = (self.summary.next..until.0, &mut self.summary);
         let mut count = |offset: i64, is_tombstone: bool| {
+            if offset >= held_from {
+                add_held(&mut summary.held, offset, batch.append_time);
+            }
             summary.records += 1;
             summary.digest = summary.digest.wrapping_add(digest_of(offset));
             summary.first_tombstone = summary.first_tombstone.or(is_tombstone.then_some(offset));
@@ -123,7 +134,7 @@ impl CleanWriter {
         let unpacked = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX);
         let kept = match &unpacked {
             Ok(unpacked) => unpacked.retain(|record| {
-                let stays = range.contains(&record.offset) && keep(record);
+                let stays = range.contains(&record.offset) && (record.offset >= held_from || keep(record));
                 if stays {
                     count(record.offset, record.is_tombstone);
                 }
@@ -142,6 +153,16 @@ impl CleanWriter {
         }
         self.advance(batch.next().min(until));
         Ok(unpacked.is_ok())
+    }
+
+    fn needs_new_file(&self, batch: &StoredBatch) -> bool {
+        let CleanPlan { file_bytes, file_ms, held_ms, ids_expired_ms, .. } = self.plan;
+        let since = |time: i64| batch.append_time.saturating_sub(time);
+        let held = self.summary.held.filter(|_| self.holds(batch));
+
+        self.file.as_ref().is_some_and(|file| file.size_with(batch.bytes.len()) > file_bytes)
+            || self.first_append_time.is_some_and(|first| since(first) > file_ms)
+            || held.is_some_and(|held| since(held.first_append_time.max(ids_expired_ms)) > held_ms)
     }
 
     /// Notes that no further record below an offset stays.
@@ -198,8 +219,12 @@ impl CleanWriter {
     }
 
     fn complete_summary(&self, now_ms: i64) -> Summary {
-        let CleanPlan { mapped_to, clean_to, tombstones_to, .. } = self.plan;
+        let CleanPlan { mapped_to, clean_to, tombstones_to, ids_to, .. } = self.plan;
         let mut checkpoints = self.store.state().checkpoints.clone();
+        let first_held = self.store.layout().held().next().map(|held| Offset(held.first));
+        if let Some(released) = first_held.filter(|first| *first < ids_to.min(self.position())) {
+            renew_checkpoints(&mut checkpoints, released, now_ms);
+        }
         checkpoints.retain(|checkpoint| checkpoint.offset > tombstones_to.0);
         add_checkpoint(&mut checkpoints, self.position().min(mapped_to), now_ms);
         Summary {
@@ -207,6 +232,7 @@ impl CleanWriter {
             mapped_to: mapped_to.0,
             clean_to: clean_to.0,
             tombstones_to: tombstones_to.0,
+            ids_to: ids_to.0,
             last_append_time: self.first_append_time.map_or(now_ms, |_| self.summary.last_append_time),
             written_ms: now_ms,
             checkpoints,
@@ -258,6 +284,22 @@ impl std::fmt::Debug for CleanWriter {
     }
 }
 
+fn add_held(held: &mut Option<Held>, offset: i64, append_time: i64) {
+    let held = held.get_or_insert(Held { first: offset, first_append_time: append_time, ..Held::default() });
+    held.next = offset + 1;
+    held.last_append_time = append_time;
+}
+
+/// Notes that the records from an offset on are clean only now. A consumer may just have read a held record, and needs
+/// `delete.retention.ms` to reach its tombstone.
+fn renew_checkpoints(checkpoints: &mut Vec<Checkpoint>, from: Offset, now_ms: i64) {
+    let later = checkpoints.split_off(checkpoints.partition_point(|checkpoint| checkpoint.offset <= from.0));
+    if let (Some(first), Some(last)) = (later.first(), later.last()) {
+        add_checkpoint(checkpoints, from, first.time_ms);
+        add_checkpoint(checkpoints, Offset(last.offset), now_ms);
+    }
+}
+
 /// Notes that everything below an offset is clean now. Dropping a checkpoint only delays the removal of its tombstones until the
 /// next checkpoint expires, so the one whose neighbours are closest in time makes way.
 fn add_checkpoint(checkpoints: &mut Vec<Checkpoint>, offset: Offset, now_ms: i64) {
@@ -275,6 +317,14 @@ fn add_checkpoint(checkpoints: &mut Vec<Checkpoint>, offset: Offset, now_ms: i64
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checkpoints_above_a_released_record_begin_again() {
+        let at = |offset, time_ms| Checkpoint { offset, time_ms };
+        let mut checkpoints = vec![at(10, 1), at(20, 2), at(30, 3)];
+        renew_checkpoints(&mut checkpoints, Offset(15), 9);
+        assert_eq!(checkpoints, [at(10, 1), at(15, 2), at(30, 9)]);
+    }
 
     #[test]
     fn checkpoints_stay_few_and_spread_over_time() {

@@ -57,7 +57,7 @@ pub struct DiscardedFile {
     pub bytes: u64,
     /// The offset after its last record.
     pub next: Offset,
-    /// See [`Summary::mapped_to`](crate::Summary); 0 for a segment.
+    /// No record has a successor below this offset; 0 for a segment.
     mapped_to: Offset,
 }
 
@@ -143,7 +143,7 @@ impl DiscardedLogs {
         let mut files = Vec::new();
         for (home, _) in self.readable() {
             for (path, CleanFileContents { summary, .. }) in self.clean_files(home)? {
-                files.push(file(vec![path], Offset(summary.next), Offset(summary.mapped_to)));
+                files.push(file(vec![path], Offset(summary.next), summary.unique_to()));
             }
 
             let Some(Recovered { log, .. }) = self.open(home)? else { continue };
@@ -196,7 +196,7 @@ fn scan_clean_file(
     survivors: &Survivors,
     max_bytes: usize,
 ) -> io::Result<DiscardedRecords> {
-    let restorable = survivors.first_restorable(Offset(file.summary.mapped_to));
+    let restorable = survivors.first_restorable(file.summary.unique_to());
     let first = Offset(file.summary.first).max(restorable);
     let end = Offset(file.summary.next).min(until);
     if end <= from.max(first) {

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::ids::{Index, Offset, ReplicaId, Term};
 use caudal_broker_log::CleanProgress;
-use caudal_broker_log::compaction::{self, CompactionConfig};
+use caudal_broker_log::compaction;
+use caudal_broker_state::TopicConfig;
 use caudal_proto::peer;
 
 use crate::consensus::Replica;
@@ -38,7 +39,7 @@ pub(super) struct Circumstances<'a> {
     pub(super) replica: &'a Replica,
     pub(super) placement: &'a ReplicaPlacement,
     /// `None` if the topic is not compacted, or its configuration may be out of date.
-    pub(super) config: Option<CompactionConfig>,
+    pub(super) config: Option<&'a TopicConfig>,
     /// Whether the disk of a replica is full.
     pub(super) lacks_space: bool,
 }
@@ -101,6 +102,7 @@ impl CleanTargets {
             clean_to: Offset(self.targets.clean_to),
             remove_to: Offset(self.targets.remove_to),
             tombstones_to: Offset(self.targets.tombstones_to),
+            ids_to: Offset(self.targets.ids_to),
             applied: replica.applied(),
             committed: self.stable,
             differs: self.own.fingerprint.is_some_and(|own| own.scope == scope && own.digest != digest),
@@ -124,10 +126,12 @@ impl CleanTargets {
         for report in all.values() {
             self.targets.clean_to = self.targets.clean_to.max(report.clean_to);
             self.targets.tombstones_to = self.targets.tombstones_to.max(report.tombstones_to);
+            self.targets.ids_to = self.targets.ids_to.max(report.ids_to);
         }
         let mut wanted = Vec::new();
         if let Some(config) = circumstances.config {
             wanted.extend(self.next_clean_to(circumstances, config, now).map(|to| (Target::CleanTo, to)));
+            wanted.extend(self.next_ids_to(circumstances, config, now).map(|to| (Target::IdsTo, to)));
             wanted.extend(self.next_tombstones_to(replica, &all).map(|to| (Target::TombstonesTo, to)));
         }
         self.raise_remove_to(replica, &all);
@@ -139,6 +143,8 @@ impl CleanTargets {
     pub(super) fn raise(&mut self, target: Target, to: Offset) {
         if target == Target::TombstonesTo {
             self.targets.tombstones_to = self.targets.tombstones_to.max(to.0);
+        } else if target == Target::IdsTo {
+            self.targets.ids_to = self.targets.ids_to.max(to.0);
         } else if to.0 > self.targets.clean_to {
             assert_eq!(target, Target::CleanTo);
             self.previous = Offset(self.targets.clean_to);
@@ -149,7 +155,7 @@ impl CleanTargets {
     fn next_clean_to(
         &self,
         circumstances: &Circumstances<'_>,
-        config: CompactionConfig,
+        config: &TopicConfig,
         now: Now,
     ) -> Option<Offset> {
         let current = Offset(self.targets.clean_to);
@@ -158,7 +164,17 @@ impl CleanTargets {
         }
         let is_urgent = circumstances.lacks_space || self.own.has_damaged_segments;
         let bounds = (current, self.stable);
-        compaction::clean_to(&self.own, config, bounds, is_urgent, &now)
+        compaction::clean_to(&self.own, config.compaction, bounds, is_urgent, &now)
+    }
+
+    fn next_ids_to(
+        &self,
+        circumstances: &Circumstances<'_>,
+        config: &TopicConfig,
+        now: Now,
+    ) -> Option<Offset> {
+        let settings = (config.compaction, config.id_window_ms());
+        compaction::ids_to(&self.own, settings, Offset(self.targets.ids_to), circumstances.lacks_space, &now)
     }
 
     /// A tombstone may go only when no replica has an older record of its key. A deposed leader may not know all replicas, so a
@@ -200,6 +216,7 @@ impl CleanTargets {
         peer::Cleaning {
             clean_to: own.clean_to.0,
             tombstones_to: own.tombstones_to.0,
+            ids_to: own.ids_to.0,
             clean_end: own.clean_end.0,
             expired_to: own.expired_to.0,
             intact_to: own.missing.first().map_or_else(|| committed(replica), |range| range.first).0,

@@ -35,7 +35,7 @@ impl Partition {
         targets.set_stable(stable);
         let mut wanted = Vec::new();
         if replica.is_ready_leader() && !shard.stopping {
-            let config = (config.compacts && shard.is_caught_up).then_some(config.compaction);
+            let config = (config.compacts && shard.is_caught_up).then_some(&**config);
             let lacks_space = placement.nodes.keys().any(|replica| full_disks.is_full(*replica));
             wanted = targets.decide(&Circumstances { replica, placement, config, lacks_space }, now);
         }

@@ -1,6 +1,7 @@
 //! One run of the cleaner over one log, in short steps.
 //!
-//! 1. The keys of the records above the clean end go into the key map, up to the target or until the map is full.
+//! 1. The keys of the records above the clean end go into the key map, up to the target or until the map is full. If held
+//!    records are released, the map begins at the first of them.
 //! 2. Everything from the log start to the end of the map is written to new clean files, without the superseded records and the
 //!    expired tombstones. Each file counts as soon as it is complete, the oldest first, so a run may end after any step.
 
@@ -26,8 +27,8 @@ pub struct CleanTask {
     dirty_percent: u64,
     reader: Reader,
     writer: CleanWriter,
-    /// The clean end when the run began.
-    clean_end: Offset,
+    /// The first offset of the key map.
+    map_from: Offset,
     phase: Phase,
     /// The first batch that cannot be decoded. It may hide older records of the tombstones after it.
     undecodable: Option<Offset>,
@@ -65,11 +66,11 @@ pub struct Stepped {
 }
 
 impl CleanTask {
-    /// A run from `clean_end` to the targets in the writer's plan.
+    /// A run from `map_from` to the targets in the writer's plan.
     pub(crate) fn new(
         (partition, number): (PartitionId, u64),
         (reader, writer): (Reader, CleanWriter),
-        clean_end: Offset,
+        map_from: Offset,
         dirty_percent: u64,
     ) -> CleanTask {
         let (phase, undecodable) = (Phase::Waiting, None);
@@ -79,7 +80,7 @@ impl CleanTask {
             dirty_percent,
             reader,
             writer,
-            clean_end,
+            map_from,
             phase,
             undecodable,
             bytes: 0,
@@ -140,8 +141,8 @@ impl CleanTask {
             }
             Phase::Waiting => {
                 self.writer.take_reserve();
-                let map = KeyMap::new(key_map, self.clean_end, self.writer.plan.clean_to);
-                Phase::Mapping { map, position: self.clean_end }
+                let map = KeyMap::new(key_map, self.map_from, self.writer.plan.clean_to);
+                Phase::Mapping { map, position: self.map_from }
             }
             Phase::Mapping { mut map, position } if position < map.end() => {
                 let (batches, position) = self.read(position, map.end())?;
@@ -195,7 +196,7 @@ impl CleanTask {
         };
         let (batches, next) = self.read(position, until.min(map.end()))?;
         for batch in &batches {
-            if map.are_superseded(batch.first(), batch.next()) {
+            if !self.writer.holds(batch) && map.are_superseded(batch.first(), batch.next()) {
                 self.removed += batch.header.count.unsigned_abs() as u64;
                 continue;
             }
@@ -227,7 +228,8 @@ impl CleanTask {
     fn is_current(&self, piece: &PieceFacts, map: &KeyMap) -> bool {
         let tombstones_to = self.tombstones_to().min(piece.first_undecodable.unwrap_or(Offset(i64::MAX)));
         let has_expired = piece.first_tombstone.is_some_and(|first| first < tombstones_to);
-        piece.mapped_to >= map.end() && !has_expired && !piece.needs_rewrite
+        let has_released = piece.first_held.is_some_and(|first| first < self.writer.plan.ids_to);
+        piece.mapped_to >= map.end() && !has_expired && !has_released && !piece.needs_rewrite
     }
 }
 

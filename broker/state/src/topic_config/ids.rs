@@ -56,13 +56,6 @@ impl TopicConfig {
         let compaction_ms = self.compacts.then_some(self.compaction.max_lag_ms);
         retention_ms.into_iter().chain(compaction_ms).fold(self.dedup_window_ms, i64::min)
     }
-
-    /// The retry of a superseded record must find it, or it would overwrite the newer one.
-    pub(super) fn keep_ids_from_compaction(&mut self) {
-        if self.compacts && self.ids_since_ms.is_some() {
-            self.compaction.min_lag_ms = self.compaction.min_lag_ms.max(self.id_window_ms());
-        }
-    }
 }
 
 impl Topic {
