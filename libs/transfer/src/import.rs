@@ -7,6 +7,7 @@ mod error;
 mod importer;
 mod prepare;
 mod target;
+mod writer;
 
 pub use error::Error;
 pub use importer::{Append, Importer};

@@ -3,6 +3,7 @@
 mod access;
 pub mod backup;
 mod gaps;
+mod ids;
 pub mod import;
 pub mod migrate;
 mod queues;

@@ -314,7 +314,7 @@ async fn plan_topic(
         source: source(history, &state),
         partitions: i32::try_from(state.partitions.len()).unwrap_or(i32::MAX),
         replicas: options.replicas,
-        config: state.topic().settings.clone(),
+        config: state.settings(),
     };
     if let Some(theirs) = unfinished.filter(|source| *source != spec.source) {
         return Err(Error::OtherImport {

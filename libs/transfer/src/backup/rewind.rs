@@ -9,6 +9,7 @@ use super::history::{History, Version};
 use super::limits::READ_PARTITIONS;
 use super::manifest::{GroupOffset, Groups, Topic};
 use super::queues::{self, Queue};
+use crate::ids;
 use crate::tasks::{blocking, concurrently};
 
 /// A topic as it is restored.
@@ -91,6 +92,34 @@ impl TopicState {
         self.versions[0].topic()
     }
 
+    /// The entry's settings. Those that describe ids also cover the records of later runs.
+    pub(super) fn settings(&self) -> BTreeMap<String, String> {
+        let mut settings = self.topic().settings.clone();
+        settings.retain(|name, _| !ids::is_maintained(name));
+
+        let with_ids =
+            self.versions.iter().map(Version::topic).filter(|it| it.settings.contains_key(ids::SINCE));
+        let mut routes = BTreeSet::new();
+        for topic in with_ids {
+            settings.insert(ids::SINCE.to_owned(), ids::ALWAYS.to_owned());
+            routes.insert(route(topic, topic.partitions.len()));
+            let earlier = topic.settings.get(ids::ROUTES).into_iter().flat_map(|value| ids::routes(value));
+            routes.extend(earlier.map(str::to_owned));
+        }
+
+        // A larger count belongs to a later time.
+        let is_restored = |route: &String| {
+            route.split_once('/').and_then(|(_, count)| count.parse::<usize>().ok())
+                <= Some(self.partitions.len())
+        };
+        routes.retain(is_restored);
+        routes.remove(&route(self.topic(), self.partitions.len()));
+        if !routes.is_empty() {
+            settings.insert(ids::ROUTES.to_owned(), Vec::from_iter(routes).join(","));
+        }
+        settings
+    }
+
     /// The values of the settings that the entry does not list.
     pub(super) fn defaults(&self) -> &BTreeMap<String, String> {
         &self.versions[0].run.defaults
@@ -133,6 +162,11 @@ impl TopicState {
     }
 }
 
+/// How an entry's partitioner maps keys to this many partitions, as an element of `dedup.routes`.
+fn route(topic: &Topic, partitions: usize) -> String {
+    format!("{}/{partitions}", topic.settings.get("key.partitioner").map_or("murmur2", String::as_str))
+}
+
 /// What the runs around the time leave open about a topic.
 fn uncertainty(history: &History, versions: &[Version]) -> Option<String> {
     let (first, run) = (versions[0].topic(), versions[0].run.run);
@@ -147,7 +181,8 @@ fn uncertainty(history: &History, versions: &[Version]) -> Option<String> {
             .then(|| format!("run {run} is the last one that has it, so later records are missing"));
     };
     let (before, after) = (&first.settings, &next.topic().settings);
-    let keys = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
+    let keys = before.keys().chain(after.keys());
+    let keys = keys.filter(|key| before.get(*key) != after.get(*key) && !ids::is_maintained(key));
     let changed = Vec::from_iter(keys.map(String::as_str).collect::<BTreeSet<_>>()).join(", ");
     (!changed.is_empty()).then(|| {
         format!(

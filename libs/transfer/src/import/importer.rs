@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_client::administration::storage::{ImportedLog, TopicImport};
+use caudal_client::administration::storage::ImportedLog;
 use caudal_client::config::BATCH_BYTES_MAX;
 use caudal_proto::batch::INFLATE_BYTES_MAX;
 use tokio::task::JoinSet;
@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::Error;
 use super::prepare::{Limits, Prepared, Rejection, prepare};
+use super::writer::TopicWriter;
 use crate::tasks::joined;
 
 const LIMITS: Limits = Limits { stored: BATCH_BYTES_MAX, decompressed: INFLATE_BYTES_MAX };
@@ -53,8 +54,7 @@ impl Append {
 /// Imports into one partition. Each call returns when its effect is committed.
 #[derive(Debug)]
 pub struct Importer {
-    import: TopicImport,
-    topic: String,
+    writer: TopicWriter,
     partition: i32,
     log: ImportedLog,
     /// The end after the appends that have begun.
@@ -63,9 +63,9 @@ pub struct Importer {
 }
 
 impl Importer {
-    pub(super) async fn open(import: TopicImport, topic: String, partition: i32) -> Result<Importer, Error> {
-        let log = import.bounds(partition).await?;
-        Ok(Importer { import, topic, partition, log, sent_end: 0, was_quick: false })
+    pub(super) async fn open(writer: TopicWriter, partition: i32) -> Result<Importer, Error> {
+        let log = writer.import.bounds(partition).await?;
+        Ok(Importer { writer, partition, log, sent_end: 0, was_quick: false })
     }
 
     /// The partition.
@@ -117,7 +117,7 @@ impl Importer {
         let mut task = JoinSet::new();
         if let Some(last) = batches.last() {
             self.sent_end = last.header.last_offset().saturating_add(1);
-            task.spawn(send(self.import.clone(), self.partition, expected_end, request(&batches)));
+            task.spawn(send(self.writer.clone(), self.partition, expected_end, request(&batches)));
         }
         Ok(Append { batches, request: task, response: None })
     }
@@ -147,7 +147,7 @@ impl Importer {
             if pending.is_empty() {
                 return Ok(records);
             }
-            let log = self.import.append(self.partition, self.end(), &request(&pending)).await?;
+            let log = self.writer.append(self.partition, self.end(), &request(&pending)).await?;
             self.update(log)?;
         }
     }
@@ -158,7 +158,7 @@ impl Importer {
     /// [`Error::Client`], [`Error::Rewound`].
     pub async fn advance_to(&mut self, offset: i64) -> Result<(), Error> {
         while self.end() < offset {
-            let log = self.import.advance(self.partition, self.end(), offset).await?;
+            let log = self.writer.import.advance(self.partition, self.end(), offset).await?;
             self.update(log)?;
         }
         Ok(())
@@ -170,7 +170,7 @@ impl Importer {
     /// [`Error::Client`], [`Error::Rewound`].
     pub async fn trim_to(&mut self, offset: i64) -> Result<(), Error> {
         while self.start() < offset {
-            let log = self.import.trim(self.partition, self.end(), offset).await?;
+            let log = self.writer.import.trim(self.partition, self.end(), offset).await?;
             self.update(log)?;
         }
         Ok(())
@@ -181,7 +181,7 @@ impl Importer {
         let before = std::mem::replace(&mut self.log, log);
         if log.end < before.end {
             return Err(Error::Rewound {
-                topic: self.topic.clone(),
+                topic: self.writer.topic.to_string(),
                 partition: self.partition,
                 end: log.end,
             });
@@ -191,7 +191,7 @@ impl Importer {
 
     fn prepare(&self, batches: impl IntoIterator<Item = Bytes>, from: i64) -> Result<Vec<Prepared>, Error> {
         prepare(batches, from, LIMITS).map_err(|rejection| {
-            let (topic, partition) = (self.topic.clone(), self.partition);
+            let (topic, partition) = (self.writer.topic.to_string(), self.partition);
             match rejection {
                 Rejection::Invalid { offset, cause } => Error::Batch { topic, partition, offset, cause },
                 Rejection::RecordTooLarge { offset, bytes } => {
@@ -202,8 +202,8 @@ impl Importer {
     }
 }
 
-async fn send(import: TopicImport, partition: i32, expected_end: i64, batches: Vec<Bytes>) -> Response {
-    let mut request = std::pin::pin!(import.append(partition, expected_end, &batches));
+async fn send(writer: TopicWriter, partition: i32, expected_end: i64, batches: Vec<Bytes>) -> Response {
+    let mut request = std::pin::pin!(writer.append(partition, expected_end, &batches));
     match timeout(QUICK_APPEND, &mut request).await {
         Ok(log) => Response { log, was_quick: true },
         Err(_) => Response { log: request.await, was_quick: false },

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use caudal_client::administration::storage::{IMPORT_SOURCE, TopicImport};
+use caudal_client::administration::storage::IMPORT_SOURCE;
 use caudal_client::administration::topics::{GrowthOptions, NewTopic, TopicAlteration};
 use caudal_client::{Client, ErrorKind};
 
+use super::writer::TopicWriter;
 use super::{Error, Importer};
 use crate::tasks::concurrently;
 
@@ -77,8 +78,7 @@ pub async fn finish(client: &Client, topics: &[&str]) -> Result<(), Error> {
 /// A topic in import mode.
 #[derive(Debug, Clone)]
 pub struct Target {
-    name: String,
-    import: TopicImport,
+    writer: TopicWriter,
 }
 
 impl Target {
@@ -115,7 +115,7 @@ impl Target {
     /// # Errors
     /// [`Error::Client`].
     pub async fn attach(client: &Client, topic: &str, source: &str) -> Result<Target, Error> {
-        Ok(Target { name: topic.to_owned(), import: client.admin().import_into(topic, source).await? })
+        Ok(Target { writer: TopicWriter::open(client, topic, source).await? })
     }
 
     /// An importer for each of these partitions, in their order.
@@ -123,7 +123,7 @@ impl Target {
     /// # Errors
     /// [`Error::Client`].
     pub async fn importers(&self, partitions: Range<i32>) -> Result<Vec<Importer>, Error> {
-        let open = |partition| Importer::open(self.import.clone(), self.name.clone(), partition);
+        let open = |partition| Importer::open(self.writer.clone(), partition);
         concurrently(CONCURRENT_REQUESTS_MAX, partitions.map(open).collect::<Vec<_>>()).await
     }
 }

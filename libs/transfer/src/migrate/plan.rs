@@ -8,7 +8,7 @@ use caudal_client::{Client, ErrorKind};
 use caudal_transfer_kafka::{self as kafka, Partition, Uuid};
 
 use super::origin::Origin;
-use super::settings::{COPIED_IF_SET, Settings, is_same, replication_factor};
+use super::settings::{COPIED_IF_SET, Settings, is_current, replication_factor};
 use super::{Error, Migration, Selection};
 use crate::import::{Target, TargetSpec};
 use crate::schemas;
@@ -210,7 +210,7 @@ impl TopicPlan {
         alteration.set = self.settings.values.clone();
         for entry in &copy.configs {
             match self.settings.values.get(&entry.key) {
-                Some(value) if is_same(&entry.key, value, &entry.value) => {
+                Some(value) if is_current(&entry.key, value, &entry.value) => {
                     drop(alteration.set.remove(&entry.key))
                 }
                 None if entry.source == ConfigSource::Topic

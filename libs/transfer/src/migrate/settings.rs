@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use caudal_transfer_kafka::Config;
 
+use crate::ids;
+
 /// Settings whose effective value is copied even if it is the source broker's default, because Caudal's default may differ.
 const ALWAYS_COPIED: [&str; 13] = [
     CLEANUP_POLICY,
@@ -22,8 +24,8 @@ const ALWAYS_COPIED: [&str; 13] = [
 ];
 
 /// Settings that are copied only if the topic overrides them.
-pub(super) const COPIED_IF_SET: [&str; 5] =
-    [SEGMENT_BYTES, "durability", "memory.sync", KEY_INDEX, PARTITIONER];
+pub(super) const COPIED_IF_SET: [&str; 6] =
+    [SEGMENT_BYTES, "durability", "memory.sync", KEY_INDEX, PARTITIONER, ids::WINDOW];
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const DELETE_RETENTION: &str = "delete.retention.ms";
@@ -36,6 +38,9 @@ const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 /// The predecessor of both timestamp limits, up to Kafka 3.9.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+
+/// The built-in value of `dedup.window.ms`.
+const DEFAULT_WINDOW_MS: &str = "604800000";
 
 /// Caudal's largest batch, and its smallest segment.
 pub(super) const MESSAGE_BYTES_MAX: i64 = 16 << 20;
@@ -58,8 +63,12 @@ impl Settings {
             let (name, value, is_set) = (config.name.as_str(), config.value.as_str(), config.is_override);
             // The partitioner can be a broker default on either side. Older targets do not know it, so it is not always copied.
             let places_keys = name == PARTITIONER && (is_indexed || value != "murmur2");
+            // So can the window of ids.
+            let changes_window = name == ids::WINDOW && value != DEFAULT_WINDOW_MS;
             if ALWAYS_COPIED.contains(&name)
                 || places_keys
+                || changes_window
+                || ids::is_maintained(name)
                 || crate::tiering::is_setting(name)
                 || (is_set && COPIED_IF_SET.contains(&name))
             {
@@ -128,6 +137,7 @@ pub(super) fn equivalent(name: &str, value: &str) -> String {
         "retention.ms" | "retention.bytes" if is_negative => "-1".to_owned(),
         DELETE_RETENTION | "segment.ms" if is_negative => i64::MAX.to_string(),
         "compression.type" if value == "none" => "uncompressed".to_owned(),
+        ids::SINCE => ids::ALWAYS.to_owned(),
         _ => value.replace(' ', ""),
     }
 }
@@ -141,6 +151,11 @@ pub(super) fn is_same(name: &str, one: &str, other: &str) -> bool {
 pub(super) fn replication_factor(source: usize, brokers: usize) -> i32 {
     let fitting = [5, 3].into_iter().find(|&factor| source + 1 >= factor && brokers >= factor);
     fitting.unwrap_or(1) as i32
+}
+
+/// Whether a copy's setting needs no change. A copy that has grown may have more routes than its source, and cannot lose them.
+pub(super) fn is_current(name: &str, source: &str, copy: &str) -> bool {
+    is_same(name, source, copy) || (name == ids::ROUTES && ids::routes(source).is_subset(&ids::routes(copy)))
 }
 
 #[cfg(test)]
@@ -191,6 +206,16 @@ mod tests {
     fn the_old_timestamp_limit_applies_unless_a_new_one_is_set() {
         let settings = translate(&[("+message.timestamp.difference.max.ms", "9"), (TIMESTAMP_AFTER, "5")]);
         assert_eq!(values(&settings), [format!("{TIMESTAMP_AFTER}=5"), format!("{TIMESTAMP_BEFORE}=9")]);
+    }
+
+    #[test]
+    fn the_settings_of_ids_are_copied_only_from_a_topic_that_uses_them() {
+        assert!(translate(&[(ids::WINDOW, DEFAULT_WINDOW_MS)]).values.is_empty());
+
+        let settings = translate(&[(ids::WINDOW, "5"), (ids::SINCE, "1700"), (ids::ROUTES, "murmur2/2")]);
+        assert_eq!(values(&settings), ["dedup.routes=murmur2/2", "dedup.since.ms=0", "dedup.window.ms=5"]);
+        assert!(is_current(ids::ROUTES, "murmur2/2", "murmur2/1,murmur2/2"));
+        assert!(!is_current(ids::ROUTES, "murmur2/2,crc32/3", "murmur2/2"));
     }
 
     #[test]
