@@ -132,6 +132,9 @@ pub struct TopicDescription {
     pub partitions: Vec<PartitionDescription>,
     /// `None` unless the topic has the setting `key.index`.
     pub key_index: Option<KeyIndexState>,
+    /// How long a record's id is remembered: `dedup.window.ms`, unless retention or compaction removes the record sooner. `None`
+    /// until the topic gets its first id.
+    pub id_window_ms: Option<i64>,
 }
 
 /// The state of a topic's key index.

@@ -96,6 +96,7 @@ pub(crate) fn description(topic: wire::TopicDescription) -> (String, Result<Topi
             state,
             bytes,
         }),
+        id_window_ms: topic.id_window_ms,
     });
     (name, answer)
 }

@@ -8,6 +8,7 @@ use caudal_broker_log::Epoch;
 use super::balancing::{MoveReason, Pin};
 use super::catalog::Annotations;
 use super::recovery::SuccessorReplica;
+use super::topic_config::ids::is_maintained_setting;
 use super::topic_config::validation::Validation;
 use super::topic_config::{ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KEYS, TopicConfig, Values};
 
@@ -144,6 +145,7 @@ impl Topic {
                 (Some(value), _) => shown.push((key.name, value.clone())),
                 (None, Effect::Stored) => {}
                 (None, _) if key.name == IMPORT_SOURCE || Validation::has_setting(key.name) => {}
+                (None, _) if is_maintained_setting(key.name) => {}
                 (None, Effect::Acts(_) | Effect::ActsWhereSet(_) | Effect::Only { .. }) => {
                     shown.push((key.name, built_in()));
                 }

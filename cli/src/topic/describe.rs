@@ -7,6 +7,7 @@ use caudal_client::administration::cluster::Problem;
 use caudal_client::administration::topics::{
     ConfigSource, PartitionDescription, PartitionScope, PartitionState, TopicDescription,
 };
+use caudal_display::duration::exact_duration;
 use serde::Serialize;
 
 use super::borrowed;
@@ -50,6 +51,8 @@ enum TopicDocument {
         bytes: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
         key_index: Option<KeyIndexDocument>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        id_window_ms: Option<i64>,
         configs: Vec<ConfigDocument>,
         partitions: Vec<PartitionDocument>,
         problems: Vec<ProblemDocument>,
@@ -197,6 +200,7 @@ fn found(
             state: it.state,
             bytes: it.bytes,
         }),
+        id_window_ms: topic.id_window_ms,
         configs: topic
             .configs
             .into_iter()
@@ -263,6 +267,7 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
             records,
             bytes,
             key_index,
+            id_window_ms,
             configs,
             partitions,
             problems,
@@ -293,6 +298,10 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         if let Some(KeyIndexDocument { state, bytes, .. }) = key_index {
             facts.row(["key-index".to_owned(), state.clone()]);
             facts.row(["key-index-bytes".to_owned(), total(format!("{bytes} ({})", show_size(*bytes)))]);
+        }
+        if let Some(window_ms) = id_window_ms {
+            let (count, unit) = exact_duration(window_ms.unsigned_abs());
+            facts.row(["id-window".to_owned(), format!("{count}{unit}")]);
         }
         context.print_table(&facts)?;
         crate::context::print(b"\n")?;

@@ -30,9 +30,14 @@ const TOPICS_MAX: usize = 10_000;
 /// Partitions in one request for descriptions. A topic has at most this many.
 const DESCRIBED_PARTITIONS_MAX: i32 = 10_000;
 
-/// Settings that a migration, a restore or a reassignment sets and removes.
-const MANAGED_SETTINGS: [&str; 3] =
-    [IMPORT_SOURCE, "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+/// Settings that the brokers, a migration, a restore or a reassignment maintain.
+const MANAGED_SETTINGS: [&str; 5] = [
+    IMPORT_SOURCE,
+    "dedup.routes",
+    "dedup.since.ms",
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
 
 /// A value, and the line that declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]

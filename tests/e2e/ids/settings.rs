@@ -6,6 +6,7 @@ use caudal_kafka::messages::{alter_configs, describe_configs};
 use caudal_tests::kafka::admin::{TOPIC, alter_some, configs};
 use caudal_tests::kafka::client::Client;
 use caudal_tests::migrate::setting;
+use caudal_tests::outcome::Outcome;
 
 use super::copies::publish;
 

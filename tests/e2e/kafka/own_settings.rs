@@ -7,11 +7,12 @@ use caudal_tests::kafka::LISTEN;
 use caudal_tests::kafka::admin::{TOPIC, alter_some, configs, value};
 use caudal_tests::kafka::client::Client;
 
-const OWN: [(&str, &str); 6] = [
+const OWN: [(&str, &str); 7] = [
     ("durability", "memory"),
     ("memory.sync", "immediate"),
     ("key.index", "true"),
     ("key.partitioner", "crc32"),
+    ("dedup.window.ms", "60000"),
     ("schema.validation.value", "id"),
     ("confluent.key.schema.validation", "true"),
 ];

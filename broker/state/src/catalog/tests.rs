@@ -20,6 +20,7 @@ mod balancer;
 mod cluster;
 mod configuration;
 mod groups;
+mod ids;
 mod key_index;
 mod levels;
 mod recover;

@@ -131,7 +131,7 @@ fn add(topic: &mut Declared, key: &str, value: Option<String>, line: usize) -> R
             topic.replicas.replace(count()?).is_some()
         }
         _ if is_managed_setting(key) => {
-            return Err("is set by a migration, a restore or a reassignment: remove it".into());
+            return Err("is set by the brokers, a migration, a restore or a reassignment: remove it".into());
         }
         _ if ["config.", "configs.", "settings."].iter().any(|table| key.starts_with(table)) => {
             return Err("is not a setting: write settings directly below the name, without a table".into());

@@ -9,7 +9,7 @@ use caudal_broker_api::access::{self, Right};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
 use caudal_broker_api::topics::{
     Accepts, ConfigSource, ConfigValue, IMPORT_SOURCE, TOPIC_KEYS, Topic, TopicKey, TopicValues, Validation,
-    is_key_setting, topic_ref,
+    is_key_setting, is_maintained_setting, topic_ref,
 };
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
@@ -50,6 +50,8 @@ impl Entry {
     pub(super) fn of_key(key: &'static TopicKey, value: Option<ConfigValue>) -> Entry {
         let built_in = || (ByteString::from_static(key.default), ConfigSource::Default);
         let (value, source) = value.map_or_else(built_in, |set| (set.value.into(), set.source));
+        // Terraform and Strimzi would try for ever to remove a topic's own value that they have not declared.
+        let source = if is_maintained_setting(key.name) { ConfigSource::Default } else { source };
         Entry {
             name: key.name,
             value,
@@ -188,7 +190,8 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
 /// Without `import.source`: Kafka's tools copy the settings that they see to other topics, or remove those that they do not know.
 fn of_topic(values: &TopicValues) -> Vec<Entry> {
     let shown = TOPIC_KEYS.iter().filter(|key| key.name != IMPORT_SOURCE);
-    let shown = shown.filter(|key| !Validation::has_setting(key.name) || values.contains_key(key.name));
+    let is_optional = |name| Validation::has_setting(name) || is_maintained_setting(name);
+    let shown = shown.filter(|key| !is_optional(key.name) || values.contains_key(key.name));
     shown.map(|key| Entry::of_key(key, values.get(key.name).cloned())).collect()
 }
 

@@ -7,18 +7,22 @@ const INDEX: (&str, &str) = ("key.index", "true");
 const CRC32: (&str, &str) = ("key.partitioner", "crc32");
 const TIERED: (&str, &str) = ("remote.storage.enable", "true");
 
-fn at_level(level: u32) -> Control {
+pub(super) fn at_level(level: u32) -> Control {
     let mut control = Control::with_brokers(1);
     control.ask(Request::UseLevel(level));
     control
 }
 
-fn try_create(control: &mut Control, name: &str, set: &[(&str, &str)]) -> Result<TopicConfig, String> {
+pub(super) fn try_create(
+    control: &mut Control,
+    name: &str,
+    set: &[(&str, &str)],
+) -> Result<TopicConfig, String> {
     let created = control.create_with(name, |topic| topic.configs = configs(set)).0;
     created.map(|_| config_of(control, name)).map_err(|refusal| refusal.to_string())
 }
 
-fn try_alter(
+pub(super) fn try_alter(
     control: &mut Control,
     name: &str,
     set: &[(&str, &str)],
@@ -32,12 +36,12 @@ fn config_of(control: &Control, name: &str) -> TopicConfig {
     *control.catalog.topic(name).unwrap().config
 }
 
-fn command(control: &Control, request: Request) -> Command {
+pub(super) fn command(control: &Control, request: Request) -> Command {
     let Plan::Propose { command, .. } = control.plan(request) else { panic!("nothing is proposed") };
     command
 }
 
-fn level_of(control: &Control, request: Request) -> u32 {
+pub(super) fn level_of(control: &Control, request: Request) -> u32 {
     Command::decode_with_level(&command(control, request).encode()).unwrap().1
 }
 
