@@ -16,6 +16,7 @@ mod disk_work;
 mod faults;
 mod followers;
 mod frames;
+mod guarded;
 mod hosts;
 mod import;
 mod key_indexes;

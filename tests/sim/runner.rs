@@ -15,7 +15,7 @@ use crate::faults::Fault;
 use crate::key_indexes::KeyIndexes;
 use crate::trace::Digest;
 use crate::world::World;
-use crate::{compaction, import, queues, records, tiering, transactions};
+use crate::{compaction, guarded, import, queues, records, tiering, transactions};
 
 /// The clients of one feature, and their checks.
 pub(crate) trait Workload {
@@ -63,6 +63,7 @@ impl Runner<'_> {
             WorkloadKind::Compaction => Box::new(compaction::chaos::Chaos::new(world, scenario)),
             WorkloadKind::Tiering => Box::new(tiering::workload(world)),
             WorkloadKind::Import => Box::new(import::Importers::new(world)),
+            WorkloadKind::Guarded => Box::new(guarded::clients::Clients::new(world, scenario.omitted_rule)),
         };
         Runner { scenario, workload, key_indexes: KeyIndexes::new(scenario), narrator: Narrator::default() }
     }

@@ -5,6 +5,7 @@
 
 use crate::copies::Copies;
 use crate::faults::{FAULTS, Fault, SEVERE_FAULTS};
+use crate::guarded::Rule;
 use crate::remedies::setbacks::Setbacks;
 use crate::rng::Rng;
 use crate::world::World;
@@ -17,6 +18,7 @@ pub(crate) enum WorkloadKind {
     Compaction,
     Tiering,
     Import,
+    Guarded,
 }
 
 /// Each workload with its share of the seeds.
@@ -31,6 +33,9 @@ const WORKLOADS: [(WorkloadKind, u64); 6] = [
 
 /// Lower seeds have no [`SEVERE_FAULTS`]: the fixed tests use them, and planted bugs rely on the course of those runs.
 pub(crate) const FIRST_SEVERE_SEED: u64 = 1_000_000;
+
+/// All seeds from here on have the workload `Guarded`, and no lower one has. A share of all seeds would change the other runs.
+pub(crate) const FIRST_GUARDED_SEED: u64 = 2_000_000_000_000_000;
 
 /// Each number of brokers with its share of the seeds.
 const SIZES: [(usize, u64); 3] = [(1, 2), (3, 7), (5, 1)];
@@ -71,12 +76,15 @@ pub(crate) struct Scenario {
     pub(crate) faults: Vec<(Fault, u64)>,
     /// Whether outputs and disks are hashed, which is slow.
     pub(crate) is_hashed: bool,
+    /// Only set to test the checks of the workload `Guarded`.
+    pub(crate) omitted_rule: Option<Rule>,
 }
 
 impl Scenario {
     pub(crate) fn new(seed: u64) -> Scenario {
         let mut rng = Rng::new(seed, "scenario");
-        let workload = rng.weighted(&WORKLOADS);
+        let workload =
+            if seed < FIRST_GUARDED_SEED { rng.weighted(&WORKLOADS) } else { WorkloadKind::Guarded };
         let brokers = if workload == WorkloadKind::Import { 3 } else { rng.weighted(&SIZES) };
         let is_records = workload == WorkloadKind::Records;
         let durability = rng.weighted(&[
@@ -103,6 +111,7 @@ impl Scenario {
             bad_disk: rng.once_in(2).then(|| rng.below(brokers as u64) as usize),
             faults: Vec::new(),
             is_hashed: false,
+            omitted_rule: None,
         };
         while scenario.faults.is_empty() {
             let tenths = rng.pick(&[2, 5, 8]);
