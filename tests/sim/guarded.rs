@@ -77,7 +77,7 @@ fn each_id_has_one_record_and_each_version_one_winner() {
         ("damaged index files", 1000),
         ("crashes", 500),
     ];
-    check(busy_scenarios(true), (4, 60), &events);
+    check(busy_scenarios(true), (5, 60), &events);
 }
 
 #[test]
