@@ -15,6 +15,7 @@ mod delayed;
 mod delayed_jobs;
 mod features;
 mod holdings;
+mod http_ids;
 mod journal;
 mod kafka_groups;
 mod levels;

@@ -55,9 +55,9 @@ async fn documents_keep_their_bytes_and_are_read_back_in_pages_without_aborted_r
     );
     assert_eq!(call(&broker, "t", &format!("{LINES}Idempotency-Key: r-7\r\n"), Some("[3]\r\n\n4")).0, 200);
     let expected = format!(
-        "k 1|{exact}|\n1|{{\"id\": 1}}|\nb|{{\"id\": \"b\"}}|\n|[3]|idempotency-key=r-7\n|4|idempotency-key=r-7\n"
+        "k 1|{exact}|\n1|{{\"id\": 1}}|\nb|{{\"id\": \"b\"}}|\n|[3]|idempotency-key=r-7;__id=r-7#0;\n|4|idempotency-key=r-7;__id=r-7#1;\n"
     );
-    assert_eq!(broker.ok(("consume t -e -f", [r"%k|%v|%h{%k=%v}\n"])), expected);
+    assert_eq!(broker.ok(("consume t -e -f", [r"%k|%v|%h{%k=%v;}\n"])), expected);
 
     let mut producer = sdk::connect(&broker).await.transactional_producer("x").build().await.unwrap();
     producer.begin().unwrap();
