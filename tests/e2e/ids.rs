@@ -1,7 +1,9 @@
 //! Ids and conditions on one broker. `tests/system/ids.rs` has clusters.
 
 mod cli;
+mod compaction;
 mod conditions;
+mod consume;
 mod copies;
 mod http;
 mod publish;
