@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker::ids::PartitionId;
+use caudal_broker::state::{KEY_SETTINGS_LEVEL, Request};
 use caudal_harness::history::Event;
 
 use super::cluster::{Cluster, EAGER, LARGE_MAP, partitions};
 use super::model::{Record, check_searches};
+use crate::replies::Waiting;
 use crate::runner::healing::{self, Healing};
 use crate::world::{World, partition_id};
 
@@ -28,8 +30,9 @@ impl Healing for Cluster {
     fn retry(&mut self) {
         self.world.retry_writes();
         self.alter(&EAGER);
-        // A rebuilt catalog has the default of seven days.
+        // A rebuilt catalog has the default of seven days, and a level that is too low for the setting.
         if self.models.values().any(|model| !model.with_ids.is_empty()) {
+            self.world.ask_control(Waiting::Other, Request::UseLevel(KEY_SETTINGS_LEVEL));
             self.alter(&[("dedup.window.ms", "1000")]);
         }
         partitions().for_each(|id| self.replicas(id).into_iter().for_each(|at| self.scrub(at, id)));
