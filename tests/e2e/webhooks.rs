@@ -421,6 +421,7 @@ fn an_event_that_cannot_be_stored_fails_and_is_reported_until_one_succeeds() {
     sender.deliver("github", SECRET, EVENT).assert(200, "offset");
     wait_for_warning(&broker, "webhook-failing", None);
     wait_for_metric(&broker, &deliveries("OK"), Some(1.0));
+    sender.deliver("github", SECRET, "{}").assert(200, "duplicate");
     assert_eq!(broker.ok("consume t -e -f %v"), EVENT);
 }
 

@@ -32,6 +32,9 @@ pub trait Records: Sync {
     /// throttled at the same place.
     const THROTTLED_WAIT_MS: u64;
 
+    /// Whether the records are validated before any is sent. A single record can be left to its leader, which validates only new ones.
+    const IS_VALIDATED_FIRST: bool = true;
+
     fn count(&self) -> usize;
 
     fn record(&self, position: usize) -> NewRecord<'_, impl Iterator<Item = HeaderRef<'_>> + Clone>;
@@ -173,7 +176,9 @@ impl<'a, R: Records> KeyedWrite<'a, R> {
             let record = records.record(position);
             (record.key, record.value, record.headers.collect())
         };
-        if let Some(first) = self.context.invalid_records(topic, records.count(), &parts).await?.first() {
+        if R::IS_VALIDATED_FIRST
+            && let Some(first) = self.context.invalid_records(topic, records.count(), &parts).await?.first()
+        {
             return Err(invalid_record(first.record as usize, first.to_string()));
         }
 

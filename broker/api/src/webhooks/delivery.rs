@@ -57,6 +57,8 @@ struct EventRecord {
 impl Records for EventRecord {
     const KEY_ADVICE: &'static str = "the event needs an id";
     const THROTTLED_WAIT_MS: u64 = 0;
+    // The leader's reason, `SCHEMA_VIOLATION`, appears in the metrics and in health.
+    const IS_VALIDATED_FIRST: bool = false;
 
     fn count(&self) -> usize {
         1
@@ -250,7 +252,7 @@ impl SignedDelivery {
             vec![(schemes::ENDPOINT.to_owned(), endpoint.name.clone()), (schemes::ID.to_owned(), id.clone())];
         headers.extend(event.details);
         // Until format level 5 is active, every delivery is stored.
-        let record_id = context.has_ids().then(|| record_id_of(&endpoint, &id));
+        let record_id = context.can_check_ids().then(|| record_id_of(&endpoint, &id));
         let record = EventRecord { key: id, id: record_id, headers, body };
         Ok(context.write_keyed(Target { topic: &topic, partition: None, condition: None }, record).await)
     }
