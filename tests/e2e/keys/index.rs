@@ -265,3 +265,12 @@ async fn a_restored_topic_answers_as_the_original_does() {
     write(&caudal_tests::sdk::connect(&restored).await, "a=3").await;
     assert_eq!(grpc.read_to_end(history("a")).await.unwrap().0, "a=1 a=2 a=3");
 }
+
+#[test]
+fn one_file_of_topics_can_add_partitions_and_the_index() {
+    let broker = Fixture::new().topic(TOPIC).broker();
+    let file = broker.ok(format!("topic export {TOPIC}")).replace("partitions = 1", "partitions = 3");
+    broker.input(format!("{file}key.index = true\n")).ok("topic apply - --yes");
+    wait_until_active(&broker);
+    assert_eq!(broker.json(format!("topic describe {TOPIC}"))["topics"][0]["partitions"][2]["partition"], 2);
+}

@@ -33,6 +33,7 @@ pub enum Advice {
 }
 
 /// The reason and the advice of a refusal.
+#[expect(clippy::too_many_lines, reason = "one line for each refusal")]
 pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
     use Advice::{Again, Elsewhere, Operator, Wrong};
     match refusal {

@@ -143,11 +143,20 @@ impl<'a> GuardedWrite<'a> {
     }
 
     async fn confirm(&mut self) -> Result<(), Refusal> {
-        let epoch = self.partition.0.state().epoch;
+        let view = &self.partition.0;
+        let epoch = view.state().epoch;
+        let written_end = view.reader().ok_or(Refusal::LeaderNotReady)?.written_end();
         let mut partitions = [Ok(self.partition.clone())];
         self.context.reject_unconfirmed(&mut partitions).await;
         let [confirmed] = partitions;
-        confirmed.map(|_| self.confirmed_epoch = Some(epoch))
+        confirmed?;
+
+        // A memory topic acknowledges records before it shows them, and the wait for those has a limit.
+        if view.high_watermark() < written_end {
+            return Err(Refusal::LeaderNotReady);
+        }
+        self.confirmed_epoch = Some(epoch);
+        Ok(())
     }
 
     /// `None` if the condition is false, but this leader must be confirmed before it may say so.

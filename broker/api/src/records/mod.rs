@@ -32,7 +32,7 @@ mod trim;
 mod validation;
 mod waiter;
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 
 pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;
@@ -57,12 +57,15 @@ pub use self::waiter::Waiter;
 use crate::budget::Sizing;
 pub use crate::topics::locate::epoch as leader_epoch;
 
+#[expect(clippy::disallowed_types, reason = "users choose the keys, and no order depends on the hashes")]
+type SecretHasher = std::hash::RandomState;
+
 /// What a broker keeps in memory for writes, shared by all shards.
 pub(crate) struct RecordMemory {
     validating: validation::Validating,
     rejections: rejections::RejectionLog,
     routed_writes: growth::RoutedWrites,
-    hasher: RandomState,
+    hasher: SecretHasher,
 }
 
 impl RecordMemory {
@@ -71,7 +74,7 @@ impl RecordMemory {
             validating: validation::Validating::new(sizing.decompressed_batches()),
             rejections: rejections::RejectionLog::default(),
             routed_writes: growth::RoutedWrites::default(),
-            hasher: RandomState::new(),
+            hasher: SecretHasher::new(),
         }
     }
 

@@ -17,13 +17,13 @@ use crate::limits::{FIRST_ID_MARGIN_MS, GUARDED_PAUSE_MS, RELAY_MS, RELAY_PAUSE_
 
 impl RequestContext {
     /// Whether all brokers can check ids and conditions.
-    pub fn has_ids(&self) -> bool {
+    pub fn can_check_ids(&self) -> bool {
         self.views.catalog().level_in_use() >= KEY_SETTINGS_LEVEL
     }
 
-    /// Rejects a part of a write that needs [`RequestContext::has_ids`].
+    /// Rejects a part of a write that needs [`RequestContext::can_check_ids`].
     pub(crate) fn check_upgraded(&self, topic: &Topic, what: &'static str) -> Result<(), Refusal> {
-        if self.has_ids() {
+        if self.can_check_ids() {
             return Ok(());
         }
         let why = format!(

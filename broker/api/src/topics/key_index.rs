@@ -56,7 +56,8 @@ fn obstacle(topic: &Topic, described: &v1::PartitionDescription) -> Option<Strin
         let partitioner = topic.config.partitioner.name();
         return Some(format!(
             "the key at offset {offset} of partition {partition} belongs elsewhere with key.partitioner={partitioner}, so \
-             every get searches all partitions; set the producers' partitioner, or trim past that offset"
+             gets search all partitions, and conditional writes are rejected; if the producers use another partitioner, \
+             set that one, or else wait until the record is deleted, or copy the topic"
         ));
     }
     if let Some(offset) = index.unreadable_offset {

@@ -48,7 +48,7 @@ pub(crate) async fn publish(request: Request<v1::PublishRequest>) -> Reply<v1::P
         duplicate: is_duplicate,
     };
     let positions = places.into_iter().map(position).collect();
-    Ok(Response::new(v1::PublishResponse { positions, ids_checked: context.has_ids(), version }))
+    Ok(Response::new(v1::PublishResponse { positions, ids_checked: context.can_check_ids(), version }))
 }
 
 /// Charges the memory of the batches, which are about as large as the request, and of the response.

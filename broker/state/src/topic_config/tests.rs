@@ -97,8 +97,12 @@ fn keys_that_act_reach_the_typed_configuration() {
         ("delete.retention.ms", "11"),
         ("key.index", "true"),
         ("key.partitioner", "crc32"),
+        ("dedup.window.ms", "9000"),
+        ("dedup.since.ms", "5"),
     ]);
     let expected = TopicConfig {
+        dedup_window_ms: 9000,
+        ids_since_ms: Some(5),
         has_key_index: true,
         partitioner: Partitioner::Crc32,
         retention_ms: None,

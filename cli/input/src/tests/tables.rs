@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use super::{csv, file, json, options};
+use super::{Output, csv, file, json, options};
 use crate::limits::{CHUNK_BYTES, COLUMNS_MAX, RECORD_BYTES_MAX};
 use crate::{Error, open_csv};
 

@@ -24,18 +24,19 @@ pub(super) async fn run(admin: &Admin, plans: &[TopicPlan<'_>]) -> BTreeMap<Stri
         }
     }
 
+    // Before the settings, because a topic with a key index cannot grow.
+    let grown: Vec<_> = plans.iter().filter(|plan| plan.grows_from().is_some()).collect();
+    for chunk in grown.chunks(TOPICS_PER_REQUEST) {
+        if !failures.skips(chunk) {
+            failures.note(chunk, add_partitions(admin, chunk).await);
+        }
+    }
+
     let altered: Vec<_> = plans.iter().filter(|plan| !plan.changes.is_empty()).collect();
     for chunk in altered.chunks(TOPICS_PER_REQUEST) {
         if !failures.skips(chunk) {
             let alterations = chunk.iter().map(|plan| plan.alteration()).collect();
             failures.note(chunk, admin.alter_topics(alterations, false).await);
-        }
-    }
-
-    let grown: Vec<_> = plans.iter().filter(|plan| plan.grows_from().is_some()).collect();
-    for chunk in grown.chunks(TOPICS_PER_REQUEST) {
-        if !failures.skips(chunk) {
-            failures.note(chunk, add_partitions(admin, chunk).await);
         }
     }
     failures.by_topic

@@ -38,7 +38,7 @@ pub(super) async fn serve(
         context.check_conditions(&topic).await.map_err(failed)?;
     }
     // Many senders always set Idempotency-Key, and they must keep working until format level 5 is active.
-    request.ids.take_if(|source| matches!(source, IdSource::Request(_)) && !context.has_ids());
+    request.ids.take_if(|source| matches!(source, IdSource::Request(_)) && !context.can_check_ids());
 
     let writers = match request.format {
         Format::Raw => TopicWriters::default(),
