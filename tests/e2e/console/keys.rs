@@ -162,7 +162,7 @@ fn damaged_offsets_are_not_reported_as_a_key_without_records() {
 
 #[test]
 fn the_forms_of_an_indexed_topic_keep_each_key_in_its_partition() {
-    let broker = Fixture::new().topic(&format!("{INDEXED} -c key.partitioner=crc32")).broker();
+    let broker = Fixture::new().topic(format!("{INDEXED} -c key.partitioner=crc32")).broker();
     let client = Client::of(&broker);
     let [java, own] = Partitioner::ALL.map(|partitioner| partitioner.partition(b"car-7", 4).to_string());
     assert_ne!(java, own);

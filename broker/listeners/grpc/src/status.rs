@@ -168,7 +168,7 @@ mod tests;
 
 #[test]
 fn a_write_to_a_recreated_topic_is_never_a_client_error() {
-    let recreated = caudal_broker_api::errors::Refusal::UnknownTopicId { id: String::new() };
+    let recreated = Refusal::UnknownTopicId { id: String::new() };
     assert_eq!(
         for_http_write(caudal_broker_api::errors::partition_error(&recreated)).code(),
         Code::Unavailable

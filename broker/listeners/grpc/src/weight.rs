@@ -266,6 +266,7 @@ mod tests {
     fn records(count: usize) -> Vec<u8> {
         let header = v1::RecordHeader { key: "name".to_owned(), value: Some(vec![1; 10].into()) };
         let record = v1::Record {
+            id: None,
             key: Some(vec![1; 20].into()),
             value: Some(vec![1; 200].into()),
             headers: vec![header; 2],
