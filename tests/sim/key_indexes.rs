@@ -144,22 +144,23 @@ impl KeyIndexes {
         let fs = &self.machines[&at].fs;
         let names = fs.list(&directory(id)).ok().filter(|names| !names.is_empty())?;
         let path = directory(id).join(&names[rng.below(names.len() as u64) as usize]);
-        let file = fs.open(&path, OpenMode::ReadWrite).unwrap();
-        let length = Some(file.len().unwrap()).filter(|length| *length > 0)?;
+        let file = fs.open(&path, OpenMode::ReadWrite).expect("a file that can be damaged");
+        let length = Some(file.len().expect("a file that can be damaged")).filter(|length| *length > 0)?;
 
         let mut content = vec![0; length as usize];
-        file.read_at(&mut content, 0).unwrap();
+        file.read_at(&mut content, 0).expect("a file that can be damaged");
         self.copies.push(content);
 
         // Small files are mostly padding.
         let position = (rng.below(length) / 4096 * 4096 + rng.below(100)).min(length - 1);
         let copy = &self.copies[rng.below(self.copies.len() as u64) as usize];
-        match rng.below(4) {
-            0 => fs.remove_file(&path).unwrap(),
-            1 => file.set_len(position).unwrap(),
-            2 => file.write_at(&[IoSlice::new(&[rng.next() as u8])], position).unwrap(),
-            _ => file.set_len(0).and_then(|()| file.write_at(&[IoSlice::new(copy)], 0)).unwrap(),
-        }
+        let damaged = match rng.below(4) {
+            0 => fs.remove_file(&path),
+            1 => file.set_len(position),
+            2 => file.write_at(&[IoSlice::new(&[rng.next() as u8])], position),
+            _ => file.set_len(0).and_then(|()| file.write_at(&[IoSlice::new(copy)], 0)),
+        };
+        damaged.expect("a file that can be damaged");
         Some(())
     }
 }
