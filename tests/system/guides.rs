@@ -96,6 +96,7 @@ guides! {
     pubsub,
     queues,
     rebalancing,
+    retries,
     runbooks,
     schemas,
     security,
