@@ -15,7 +15,7 @@ MARKER = "<!-- The rest is generated: change the .proto files, and run python3 .
 FIRST = ["stream", "read", "record", "queue", "topic", "produce", "fetch", "group"]
 
 # The parser knows only the syntax that the files use, and rejects any other line.
-IGNORED = re.compile(r'(syntax =|package|import|option go_package =|reserved) .*;')
+IGNORED = re.compile(r'(syntax =|package|import|option \w+ =|reserved) .*;')
 DEFINITION = re.compile(r"(service|message|enum) (\w+) \{(\})?")
 METHOD = re.compile(r"rpc (\w+)\((stream )?(\w+)\) returns \((stream )?(\w+)\)(;| \{)")
 IDEMPOTENCY = re.compile(r"option idempotency_level = (NO_SIDE_EFFECTS|IDEMPOTENT);")
