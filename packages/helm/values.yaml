@@ -20,6 +20,10 @@ replicaCount: 3
 # is not checked, and restarts no pod: a pod gets its values when you delete it.
 repairRevision: 0
 
+# On Kubernetes 1.30 and later, a ValidatingAdmissionPolicy also rejects rollbacks and restarts while a pod is not ready. It is a
+# cluster-wide object: set this to false if you have permissions only in a namespace.
+rolloutGuard: true
+
 # Broker settings, nested or with dots, as in config/broker.toml. For example:
 #   log.format: json
 #   topic: {retention.ms: 3d}
@@ -39,6 +43,12 @@ resources:
     memory: 2Gi
 
 clusterDomain: cluster.local
+
+# The Service NAME-client is one address for gRPC, HTTP, the SDK and the CLI. It leads only to pods that are ready.
+clientService:
+  # LoadBalancer or NodePort exposes it outside Kubernetes. Add its name or address to tlsHosts.
+  type: ClusterIP
+  annotations: {}
 
 # Further names and addresses for the certificates that the brokers issue, such as a load balancer's.
 # For example: [caudal.example.com, 203.0.113.7]

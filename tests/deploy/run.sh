@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the image, the Helm chart, the Compose file, the release files and the workflows. The image runs under Podman, and the
-# chart's rendered commands in namespaces. Needs root, kcat, dpkg-dev, podman with runc, netavark, aardvark-dns and iptables, and
-# helm, docker-compose and actionlint in PATH or micromamba to install them.
+# chart's rendered commands in namespaces. Needs root, kcat, dpkg-dev, podman with runc, netavark, aardvark-dns and iptables,
+# openssl, and helm, docker-compose, actionlint, etcd, kube-apiserver and kube-controller-manager in PATH or micromamba to install them.
 # usage: run.sh [PYTEST_ARGUMENT…]
 # CAUDAL_BIN names a binary; without it, one is built.
 set -Eeuo pipefail
@@ -17,9 +17,11 @@ if [ -n "$why" ]; then
 fi
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-if ! command -v helm >/dev/null || ! command -v docker-compose >/dev/null || ! command -v actionlint >/dev/null; then
-    command -v micromamba >/dev/null || { echo "install helm, docker-compose and actionlint, or micromamba" >&2; exit 1; }
-    micromamba create --quiet --yes --prefix "$scratch/tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 actionlint
+tools=(helm docker-compose actionlint etcd kube-apiserver kube-controller-manager)
+if ! hash "${tools[@]}" 2>/dev/null; then
+    command -v micromamba >/dev/null || { echo "install ${tools[*]}, or micromamba" >&2; exit 1; }
+    micromamba create --quiet --yes --prefix "$scratch/tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 actionlint \
+        etcd kubernetes-server=1.34.3
     PATH=$PATH:$scratch/tools/bin
 fi
 actionlint "$root"/.github/workflows/*.yml

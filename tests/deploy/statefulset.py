@@ -13,9 +13,9 @@ REQUIRED = {"image": {"repository": "caudal"}, "clusterKeySecret": "caudal-key"}
 
 
 def render(release="caudal", **values):
-    """The objects by their kind."""
+    """The objects by their kind. The second Service is called ClientService."""
     text = run("helm", "template", release, CHART, "--namespace=logs", "--values=-", input=json.dumps(REQUIRED | values))
-    return {one["kind"]: one for one in yaml.safe_load_all(text)}
+    return {"ClientService" if one["metadata"]["name"].endswith("-client") else one["kind"]: one for one in yaml.safe_load_all(text)}
 
 
 def arguments(container, environment):

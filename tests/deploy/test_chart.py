@@ -18,6 +18,7 @@ EVERY_VALUE = {
     "persistence": {"size": "1Ti", "storageClass": "fast"},
     "resources": {"limits": {"cpu": "4"}},
     "clusterDomain": "example.org",
+    "clientService": {"type": "LoadBalancer", "annotations": {"team": "data"}},
     "tlsHosts": ["caudal.example.org"],
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
     "zoneAsRack": True,
@@ -53,7 +54,23 @@ def test_a_label_from_the_command_line_is_a_string() -> None:
 
 
 def test_a_service_mesh_treats_every_port_as_opaque() -> None:
-    assert {port.get("appProtocol") for port in render()["Service"]["spec"]["ports"]} == {"tcp"}
+    objects = render()
+    assert {port.get("appProtocol") for kind in ("Service", "ClientService") for port in objects[kind]["spec"]["ports"]} == {"tcp"}
+
+
+def test_one_address_leads_to_the_grpc_port_of_ready_pods() -> None:
+    objects = render()
+    port = {"name": "grpc", "port": 7171, "appProtocol": "tcp"}
+    assert objects["ClientService"]["spec"] == {"type": "ClusterIP", "selector": objects["Service"]["spec"]["selector"], "ports": [port]}
+
+    exposed = render(**EVERY_VALUE)["ClientService"]
+    assert (exposed["spec"]["type"], exposed["metadata"]["annotations"]) == ("LoadBalancer", {"team": "data"})
+
+
+@pytest.mark.parametrize(("version", "has_policy"), [("1.29.9", False), ("1.30.0-eks-1", True)])
+def test_the_admission_policy_is_omitted_where_kubernetes_lacks_it(version: str, has_policy: bool) -> None:
+    manifests = run("helm", "template", CHART, "--values=-", f"--kube-version={version}", input=json.dumps(REQUIRED))
+    assert ("ValidatingAdmissionPolicy" in manifests) == has_policy
 
 
 def test_a_pod_has_one_writable_tmp():
@@ -102,13 +119,14 @@ def test_settings_reach_the_broker_unchanged(tmp_path):
 
 
 @pytest.mark.parametrize(("tag", "further"), [("", []), ("stable", None), ("stable", ["caudal.example.org", "203.0.113.7"])])
-def test_certificates_get_the_names_of_the_service_and_further_ones(tmp_path, tag, further):
+def test_certificates_get_the_names_of_the_services_and_further_ones(tmp_path, tag, further):
     values = {"image": {"repository": "caudal", "tag": tag}, "tlsHosts": further}
     [container] = render(**values)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     run(BINARY, "security", "init", cwd=tmp_path)
     words = arguments(container, {"POD_NAME": "caudal-0"})
     effective = run(BINARY, "serve", "--check", "-c", PACKAGES / "container.toml", *words, cwd=tmp_path)
-    names = ["caudal", "caudal.logs", "caudal.logs.svc", "caudal.logs.svc.cluster.local", *(further or [])]
+    suffixes = ["", ".logs", ".logs.svc", ".logs.svc.cluster.local"]
+    names = [*(service + suffix for service in ("caudal", "caudal-client") for suffix in suffixes), *(further or [])]
     assert re.search(r"^tls.hosts +(\S+)", effective, re.M)[1].split(",") == names
 
 

@@ -29,8 +29,8 @@ class Release:
         return output
 
     def upgrade(self, *flags: str) -> str:
-        # The mock has no OpenAPI document; test_chart.py validates the objects.
-        return self.helm("upgrade", "--install", "caudal", CHART, "--values=-", "--disable-openapi-validation", *flags)
+        # The mock has no OpenAPI document and no cluster-wide objects; test_chart.py and test_rollback.py cover those.
+        return self.helm("upgrade", "--install", "caudal", CHART, "--values=-", "--disable-openapi-validation", "--set=rolloutGuard=false", *flags)
 
     def rejected_upgrade(self, *flags: str) -> str:
         before = copy.deepcopy((self.server.objects, self.server.secrets))
@@ -140,15 +140,6 @@ def test_an_upgrade_creates_a_deleted_stateful_set_again(release: Release) -> No
     assert release.is_changed()
 
 
-def test_an_upgrade_that_broke_a_pod_can_be_rolled_back(release: Release) -> None:
-    release.upgrade()
-    release.set_pods("ready", "ready", "ready")
-    release.upgrade(CHANGE)
-    release.set_pods("ready", "ready", "unready")
-    release.helm("rollback", "caudal")
-    assert not release.is_changed()
-
-
 def test_the_permission_to_read_pods_is_needed_only_while_one_is_down(release: Release) -> None:
     release.server.may_read_pods = False
     release.upgrade()
@@ -160,5 +151,5 @@ def test_the_permission_to_read_pods_is_needed_only_while_one_is_down(release: R
 
 def test_an_upgrade_renders_without_kubernetes_and_without_the_newer_values(release: Release) -> None:
     # After `helm upgrade --reuse-values` from an older chart, they are missing.
-    manifests = release.helm("template", CHART, "--values=-", "--is-upgrade", "--set=repairRevision=null,podLabels=null")
-    assert "type: RollingUpdate" in manifests
+    manifests = release.helm("template", CHART, "--values=-", "--is-upgrade", "--set=repairRevision=null,podLabels=null,clientService=null,rolloutGuard=null")
+    assert all(text in manifests for text in ("type: RollingUpdate", "type: ClusterIP", "kind: ValidatingAdmissionPolicy"))

@@ -1,4 +1,4 @@
-{{/* The name of every object. A StatefulSet's name has at most 52 characters, because labels of its pods add a hash. */}}
+{{/* The name of the StatefulSet, from which all other names derive. A StatefulSet's name has at most 52 characters, because labels of its pods add a hash. */}}
 {{- define "caudal.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-caudal" .Release.Name) (contains "caudal" .Release.Name) -}}
 {{- if or (gt (len $name) 52) (not (regexMatch "^[a-z][-a-z0-9]*$" $name)) -}}
@@ -7,16 +7,19 @@
 {{- $name -}}
 {{- end }}
 
-{{/* The DNS name of the Service. Each pod's name is a subdomain of it. */}}
+{{/* The DNS name of the headless Service. Each pod's name is a subdomain of it. */}}
 {{- define "caudal.domain" -}}
 {{ include "caudal.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The value of tls.hosts: the names of the Service, and tlsHosts. */}}
+{{/* The value of tls.hosts: the names of both Services, and tlsHosts. */}}
 {{- define "caudal.tlsHosts" -}}
-{{- $name := include "caudal.name" . -}}
-{{- $qualified := printf "%s.%s" $name .Release.Namespace -}}
-{{- concat (list $name $qualified (print $qualified ".svc") (include "caudal.domain" .)) (.Values.tlsHosts | default list) | join "," -}}
+{{- $hosts := list -}}
+{{- range $name := list (include "caudal.name" .) (print (include "caudal.name" .) "-client") -}}
+{{- $qualified := printf "%s.%s" $name $.Release.Namespace -}}
+{{- $hosts = concat $hosts (list $name $qualified (print $qualified ".svc") (print $qualified ".svc." $.Values.clusterDomain)) -}}
+{{- end -}}
+{{- concat $hosts (.Values.tlsHosts | default list) | join "," -}}
 {{- end }}
 
 {{- define "caudal.selector" -}}
@@ -24,13 +27,17 @@ app.kubernetes.io/name: caudal
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "caudal.labels" -}}
+{{ include "caudal.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: caudal-{{ .Chart.Version }}
+{{- end }}
+
 {{- define "caudal.metadata" -}}
 name: {{ include "caudal.name" . }}
 namespace: {{ .Release.Namespace | quote }}
 labels:
-  {{- include "caudal.selector" . | nindent 2 }}
-  app.kubernetes.io/managed-by: {{ .Release.Service }}
-  helm.sh/chart: caudal-{{ .Chart.Version }}
+  {{- include "caudal.labels" . | nindent 2 }}
 {{- end }}
 
 {{/* The first three pods, so that adding brokers does not restart the others. */}}
