@@ -6,19 +6,18 @@ import os
 import re
 import shutil
 import signal
-import subprocess
-import tempfile
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 
 import grpc
 import pytest
-from caudal.v1 import stream_pb2, stream_pb2_grpc
+from caudal.v1 import queue_pb2_grpc, stream_pb2, stream_pb2_grpc
 
-from tests.testbed import PATIENCE, Broker, free_ports, lifeline, wait_until
+from tests.testbed import PATIENCE, Broker, free_ports
 from tests.dev.pages import ROOT, block, blocks, replace
+from tests.grpc.projects import BUILD_SECONDS, Program, Project, set_up, shell
 
 GUIDE = "docs/guides/grpc.md"
 PUBLISHED = block("grpc", "text", "stored at")
@@ -28,118 +27,39 @@ HANDLED = block("grpc", "text", "parcel-17")
 HANDLERS = {
     "python": (
         "print(record.key",
-        "assert record.value != b'fail', 'the handler failed'; time.sleep({b'slow': 3, b'buffered': 0.1}.get(record.value, 0)); ",
+        "assert record.value != b'fail', 'the handler failed'; __import__('time').sleep({b'slow': 3, b'buffered': 0.1}.get(record.value, 0)); ",
     ),
     "go": (
         'fmt.Printf("%s %s',
         'if string(record.Value) == "fail" { return fmt.Errorf("the handler failed") }; '
-        'time.Sleep(map[string]time.Duration{"slow": 3000, "buffered": 100}[string(record.Value)] * time.Millisecond); ',
+        'clock.Sleep(map[string]clock.Duration{"slow": 3000, "buffered": 100}[string(record.Value)] * clock.Millisecond); ',
     ),
     "node": (
         "console.log(`${record.key}",
         'if (`${record.value}` === "fail") throw new Error("the handler failed"); '
-        "await setTimeout({ slow: 3000, buffered: 100 }[record.value] ?? 0); ",
+        "await new Promise((resolve) => setTimeout(resolve, { slow: 3000, buffered: 100 }[record.value] ?? 0)); ",
     ),
 }
 
 
-def shell(commands: str, directory: Path, address: str = "", seconds: float = PATIENCE) -> str:
-    command = ["bash", "-eo", "pipefail", "-c", commands.replace("127.0.0.1:7171", address)]
-    return subprocess.check_output(command, cwd=directory, env=environment(address), text=True, timeout=seconds)
-
-
-def environment(address: str) -> dict[str, str]:
-    return {**os.environ, "CAUDAL_BROKERS": address}
-
-
-class Program:
-    """A running command, whose output goes to files."""
-
-    def __init__(self, command: str, directory: Path, address: str) -> None:
-        self.files = Path(tempfile.mkdtemp(dir=directory))
-        with open(self.files / "out", "w") as out, open(self.files / "log", "w") as log:
-            self.process = subprocess.Popen(
-                ["bash", "-c", command.replace("127.0.0.1:7171", address)],
-                cwd=directory,
-                env=environment(address),
-                stdin=subprocess.PIPE,
-                stdout=out,
-                stderr=log,
-                start_new_session=True,
-                preexec_fn=lifeline.tie,
-            )
-
-    def __enter__(self) -> "Program":
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self.process.poll() is None:
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait()
-
-    def output(self) -> str:
-        return (self.files / "out").read_text()
-
-    def log(self) -> str:
-        return (self.files / "log").read_text()
-
-    def wait_for(self, text: str) -> None:
-        """Waits until the program has printed or logged the text."""
-
-        def is_there() -> bool:
-            is_running = self.process.poll() is None
-            found = text in self.output() + self.log()
-            assert found or is_running, self.log()
-            return found
-
-        wait_until(f"the program prints {text!r}", is_there, details=lambda: self.output() + self.log())
-
-    def exit_code(self) -> int:
-        return self.process.wait(PATIENCE)
-
-    def stop(self) -> None:
-        self.process.terminate()
-        assert self.exit_code() == 0, self.log()
-
-
-@dataclass
-class Project:
-    """A directory that the guide's commands have set up."""
-
-    language: str
-    directory: Path
-
-    def start(self, name: str, address: str, setup: str = "") -> Program:
-        first = {"python": "python3 publish", "go": "bin/publish", "node": "node publish"}[self.language]
-        [command] = [line for line in block("grpc", "sh", first).splitlines() if name in line]
-        return Program(f"{setup}\nexec {command}", self.directory, address)
-
-
 @pytest.fixture(scope="module", params=["python", pytest.param("go", marks=pytest.mark.long), pytest.param("node", marks=pytest.mark.long)])
 def project(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Project:
-    root = tmp_path_factory.mktemp(request.param)
-    for name in ("proto", "examples/grpc"):
-        shutil.copytree(ROOT / name, root / name)
-    shell(block("grpc", "sh", f"mkdir shop-{request.param}"), root, seconds=1800)
-
-    directory = root / f"shop-{request.param}"
+    project = set_up(request.param, tmp_path_factory.mktemp(request.param))
     if request.param == "go":
-        assert shell("go vet ./broker ./publish ./consume ./work; gofmt -l broker publish consume work", directory, seconds=1800) == ""
-    return Project(request.param, directory)
+        packages = "./broker ./retry ./publish ./consume ./work"
+        assert shell(f"go vet {packages}; gofmt -l {packages}", project.directory, seconds=BUILD_SECONDS) == ""
+    return project
 
 
 @pytest.fixture(scope="module")
 def faulty(project: Project) -> Project:
     """A copy of the project whose handlers can fail or be slow."""
-    directory = shutil.copytree(project.directory, project.directory.with_name("faulty"), symlinks=True)
     line, faults = HANDLERS[project.language]
-    for name in ("consume", "work"):
-        [path] = [*directory.glob(f"{name}.*"), *directory.glob(f"{name}/main.go")]
-        path.write_text(replace(path.read_text(), line, faults + line))
 
-    if project.language == "go":
-        shell("go build -o bin/ ./...", directory, seconds=1800)
-    return Project(project.language, directory)
+    def edit(source: str) -> str:
+        return replace(source, line, faults + line).replace("import (", 'import (clock "time"')
+
+    return project.edited("faulty", {"consume": edit, "work": edit})
 
 
 @contextlib.contextmanager
@@ -332,31 +252,70 @@ def test_the_programs_notice_a_frozen_broker(project: Project, broker: Broker) -
     assert_reconnects(project, broker, lambda: send(signal.SIGSTOP), lambda: send(signal.SIGCONT))
 
 
+@contextlib.contextmanager
+def mock_broker(**methods: Callable[..., object]) -> Iterator[str]:
+    """The address of a server that has these methods of StreamService and QueueService."""
+    streams, queues = stream_pb2_grpc.StreamServiceServicer(), queue_pb2_grpc.QueueServiceServicer()
+    for name, method in methods.items():
+        setattr(streams if hasattr(streams, name) else queues, name, method)
+
+    server = grpc.server(ThreadPoolExecutor(2))
+    stream_pb2_grpc.add_StreamServiceServicer_to_server(streams, server)
+    queue_pb2_grpc.add_QueueServiceServicer_to_server(queues, server)
+    address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
+    server.start()
+    try:
+        yield address
+    finally:
+        server.stop(None)
+
+
+def documented_final_statuses() -> set[str]:
+    comment = (ROOT / "proto/caudal/v1/stream.proto").read_text().partition("rpc Publish")[2].partition("rpc Consume")[0]
+    return {name for names in re.findall(r"// \* ([A-Z_, ]+):", comment) for name in names.split(", ")}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("name", "method"), [("publish", "Publish"), ("consume", "Consume"), ("work", "Receive")])
+def test_a_program_backs_off_and_calls_again_unless_the_status_is_final(project: Project, name: str, method: str) -> None:
+    final = documented_final_statuses() | ({"ABORTED", "ALREADY_EXISTS"} if name == "publish" else set())
+    others = [status.name for status in grpc.StatusCode if status.name not in {"OK", *final}]
+    statuses: list[str] = []
+    times: list[float] = []
+
+    def fail(_: object, context: grpc.ServicerContext) -> None:
+        times.append(time.monotonic())
+        status = statuses.pop(0)
+        context.abort(grpc.StatusCode[status], f"the mock's status {status}")
+
+    with mock_broker(**{method: fail}) as address:
+        statuses += others
+        for status in sorted(final):
+            statuses.append(status)
+            with project.start(name, address) as program:
+                assert (program.exit_code(), statuses) == (1, []), program.log()
+                assert f"status {status}" in program.log()
+
+    # By then the delay has reached its maximum, of which a program waits at least half.
+    assert times[len(others)] - times[len(others) - 1] > 0.9
+
+
 def test_no_buffered_record_is_handled_after_the_stream_has_ended(faulty: Project) -> None:
     """The first stream ends directly behind a whole window, which takes the handler 50 s. The second ends with a final status."""
-    statuses = [grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DATA_LOSS]
+    statuses = [grpc.StatusCode.INTERNAL, grpc.StatusCode.DATA_LOSS]
 
     def consume(requests: Iterator[stream_pb2.ConsumeRequest], context: grpc.ServicerContext) -> Iterator[stream_pb2.ConsumeResponse]:
         next(requests)
         status = statuses.pop(0)
-        if status == grpc.StatusCode.UNAVAILABLE:
+        if status == grpc.StatusCode.INTERNAL:
             for sequence in range(1, 501):
                 yield stream_pb2.ConsumeResponse(records=[{"sequence": sequence, "record": {"key": b"k", "value": b"buffered"}}])
         context.abort(status, f"the mock's status {status.name}")
 
-    service = stream_pb2_grpc.StreamServiceServicer()
-    service.Consume = consume
-    server = grpc.server(ThreadPoolExecutor(2))
-    stream_pb2_grpc.add_StreamServiceServicer_to_server(service, server)
-    address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
-    server.start()
-    try:
-        with faulty.start("consume", address) as consumer:
-            assert consumer.exit_code() == 1
-            assert "status UNAVAILABLE" in consumer.log() and "status DATA_LOSS" in consumer.log()
-            assert len(consumer.output().splitlines()) < 400
-    finally:
-        server.stop(None)
+    with mock_broker(Consume=consume) as address, faulty.start("consume", address) as consumer:
+        assert consumer.exit_code() == 1
+        assert "status INTERNAL" in consumer.log() and "status DATA_LOSS" in consumer.log()
+        assert len(consumer.output().splitlines()) < 400
 
 
 @pytest.mark.long

@@ -1,9 +1,10 @@
 // Consumes in a group until SIGTERM or Ctrl-C.
 import { PassThrough } from "node:stream";
-import { setImmediate, setTimeout } from "node:timers/promises";
+import { setImmediate } from "node:timers/promises";
 import { isGeneratorObject } from "node:util/types";
 import grpc from "@grpc/grpc-js";
 import { connect } from "./broker.mjs";
+import { Backoff, isFinal } from "./retry.mjs";
 
 const open = { groupId: "tracking", topics: ["shipments"], clientId: "tracker" };
 let stopping = false;
@@ -22,6 +23,8 @@ async function consume(client) {
   call.on("status", () => responses.end());
   call.on("error", () => {}); // The status has the same information.
   call.write({ open });
+  // Some proxies report the end of a stream only after the client's next message.
+  const heartbeat = setInterval(() => call.write({ done: 0 }), 1000);
   try {
     for await (const response of responses) {
       for (const { record, sequence } of response.records) {
@@ -33,6 +36,7 @@ async function consume(client) {
       if (stopping) break;
     }
   } finally {
+    clearInterval(heartbeat);
     call.end(); // The broker commits and leaves the group.
     await status;
   }
@@ -41,13 +45,14 @@ async function consume(client) {
 
 for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => (stopping = true));
 const client = connect("StreamService");
+const backoff = new Backoff();
 while (!stopping) {
-  const { code, details } = await consume(client);
-  if (code === grpc.status.UNAVAILABLE) {
-    console.error(`reconnecting: ${details}`);
-    await setTimeout(1000);
-  } else if (code !== grpc.status.OK) {
-    throw new Error(`${grpc.status[code]}: ${details}`);
+  const ended = await consume(client);
+  const message = `${grpc.status[ended.code]}: ${ended.details}`;
+  if (isFinal(ended)) throw new Error(message);
+  if (ended.code !== grpc.status.OK) {
+    console.error(`reconnecting: ${message}`);
+    await backoff.wait();
   }
 }
 client.close();

@@ -1,20 +1,22 @@
 // Publishes two records. Their ids make a retry safe.
-import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import grpc from "@grpc/grpc-js";
 import { connect } from "./broker.mjs";
+import { Backoff, isFinal } from "./retry.mjs";
 
-const attempts = 10;
-const temporary = [grpc.status.UNAVAILABLE, grpc.status.DEADLINE_EXCEEDED, grpc.status.RESOURCE_EXHAUSTED];
+const attempts = 20;
+// A false condition and a reused id are final too.
+const conflicts = [grpc.status.ABORTED, grpc.status.ALREADY_EXISTS];
 
 async function publish(client, request) {
+  const backoff = new Backoff();
   for (let attempt = 1; ; attempt++) {
     try {
       return await promisify(client.publish).call(client, request, { deadline: Date.now() + 30_000 });
     } catch (error) {
-      if (attempt === attempts || !temporary.includes(error.code)) throw error;
-      console.error(`retrying: ${error.details}`);
-      await setTimeout(1000);
+      if (attempt === attempts || isFinal(error) || conflicts.includes(error.code)) throw error;
+      console.error(`retrying: ${error.message}`);
+      await backoff.wait();
     }
   }
 }

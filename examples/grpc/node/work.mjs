@@ -1,10 +1,9 @@
 // Works on a queue, one job at a time, until SIGTERM or Ctrl-C.
 import { randomUUID } from "node:crypto";
-import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { isGeneratorObject } from "node:util/types";
-import grpc from "@grpc/grpc-js";
 import { connect } from "./broker.mjs";
+import { Backoff, isFinal } from "./retry.mjs";
 
 const receive = { queue: "couriers", receiver: `courier-${randomUUID()}`, maxRecords: 1, maxWaitMs: 1000, format: "FETCH_FORMAT_RECORDS" };
 const client = connect("QueueService");
@@ -46,14 +45,15 @@ async function run(leased, leaseMs) {
 }
 
 for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => (stopping = true));
+const backoff = new Backoff();
 while (!stopping) {
   try {
     const response = await call("receive", receive);
     for (const leased of response.leased) await run(leased, response.leaseMs);
   } catch (error) {
-    if (error.code !== grpc.status.UNAVAILABLE && error.code !== grpc.status.DEADLINE_EXCEEDED) throw error;
-    console.error(`reconnecting: ${error.details}`);
-    await setTimeout(1000);
+    if (isFinal(error)) throw error;
+    console.error(`reconnecting: ${error.message}`);
+    await backoff.wait();
   }
 }
 client.close();

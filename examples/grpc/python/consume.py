@@ -5,13 +5,13 @@ import logging
 import queue
 import signal
 import threading
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 
 import grpc
 from caudal.v1 import record_pb2, stream_pb2, stream_pb2_grpc
 
 from broker import connect
+from retry import FINAL, Backoff
 
 OPEN = stream_pb2.ConsumeOpen(group_id="tracking", topics=["shipments"], client_id="tracker")
 stopping = threading.Event()
@@ -31,7 +31,10 @@ def newest(requests: queue.SimpleQueue[stream_pb2.ConsumeRequest | None]) -> Ite
     """Sends only the last waiting acknowledgement, which covers the others. A message costs Python more than a record."""
     yield stream_pb2.ConsumeRequest(open=OPEN)
     while True:
-        waiting = [requests.get()]
+        try:
+            waiting = [requests.get(timeout=1)]
+        except queue.Empty:  # Some proxies report the end of a stream only after the client's next message.
+            waiting = [stream_pb2.ConsumeRequest(done=0)]
         while not requests.empty():
             waiting.append(requests.get())
         yield from [request for request in waiting if request is not None][-1:]
@@ -69,10 +72,11 @@ def consume(stub: stream_pb2_grpc.StreamServiceStub) -> grpc.Call:
 for number in (signal.SIGTERM, signal.SIGINT):
     signal.signal(number, lambda *_: stopping.set())
 with connect() as channel:
+    backoff = Backoff()
     while not stopping.is_set():
         ended = consume(stream_pb2_grpc.StreamServiceStub(channel))
-        if ended.code() == grpc.StatusCode.UNAVAILABLE:
-            logging.warning("reconnecting: %s", ended.details())
-            time.sleep(1)
-        elif ended.code() != grpc.StatusCode.OK:
+        if ended.code() in FINAL:
             raise SystemExit(f"{ended.code().name}: {ended.details()}")
+        if ended.code() != grpc.StatusCode.OK:
+            logging.warning("reconnecting: %s: %s", ended.code().name, ended.details())
+            backoff.wait()

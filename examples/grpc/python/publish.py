@@ -1,26 +1,28 @@
 """Publishes two records. Their ids make a retry safe."""
 
 import logging
-import time
 
 import grpc
 from caudal.v1 import record_pb2, stream_pb2, stream_pb2_grpc
 
 from broker import connect
+from retry import FINAL, Backoff
 
-ATTEMPTS = 10
-TEMPORARY = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED)
+ATTEMPTS = 20
+# A false condition and a reused id are final too.
+CONFLICTS = {grpc.StatusCode.ABORTED, grpc.StatusCode.ALREADY_EXISTS}
 
 
 def publish(stub: stream_pb2_grpc.StreamServiceStub, request: stream_pb2.PublishRequest) -> stream_pb2.PublishResponse:
+    backoff = Backoff()
     for _ in range(ATTEMPTS - 1):
         try:
             return stub.Publish(request, timeout=30)
         except grpc.RpcError as error:
-            if error.code() not in TEMPORARY:
+            if error.code() in FINAL | CONFLICTS:
                 raise
-            logging.warning("retrying: %s", error.details())
-            time.sleep(1)
+            logging.warning("retrying: %s: %s", error.code().name, error.details())
+            backoff.wait()
     return stub.Publish(request, timeout=30)
 
 

@@ -3,7 +3,6 @@
 import logging
 import signal
 import threading
-import time
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -12,6 +11,7 @@ import grpc
 from caudal.v1 import fetch_pb2, queue_pb2, queue_pb2_grpc, record_pb2
 
 from broker import connect
+from retry import FINAL, Backoff
 
 RECEIVE = queue_pb2.ReceiveRequest(
     queue="couriers", receiver=f"courier-{uuid.uuid4()}", max_records=1, max_wait_ms=1000, format=fetch_pb2.FETCH_FORMAT_RECORDS
@@ -59,14 +59,15 @@ for number in (signal.SIGTERM, signal.SIGINT):
     signal.signal(number, lambda *_: stopping.set())
 with connect() as channel:
     queues = queue_pb2_grpc.QueueServiceStub(channel)
+    backoff = Backoff()
     while not stopping.is_set():
         try:
             received = queues.Receive(RECEIVE, timeout=30)
         except grpc.RpcError as error:
-            if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
+            if error.code() in FINAL:
                 raise SystemExit(f"{error.code().name}: {error.details()}") from None
-            logging.warning("reconnecting: %s", error.details())
-            time.sleep(1)
+            logging.warning("reconnecting: %s: %s", error.code().name, error.details())
+            backoff.wait()
             continue
         for lease in received.leased:
             run(queues, lease, received.lease_ms)

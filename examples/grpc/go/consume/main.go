@@ -11,11 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"shop/broker"
 	pb "shop/caudal/v1"
+	"shop/retry"
 )
 
 var open = &pb.ConsumeOpen{GroupId: "tracking", Topics: []string{"shipments"}, ClientId: "tracker"}
@@ -25,7 +23,7 @@ func handle(record *pb.Record) error {
 	return nil
 }
 
-// consume handles the records of one stream, and returns its status or the handler's error.
+// consume handles the records of one stream, and returns its status. It exits if the handler fails.
 func consume(stopping context.Context, client pb.StreamServiceClient) error {
 	// The stream must outlive the signal, or the last acknowledgements are lost.
 	ctx, end := context.WithCancelCause(context.Background())
@@ -52,11 +50,14 @@ func consume(stopping context.Context, client pb.StreamServiceClient) error {
 		}
 	}()
 
+	heartbeat := time.Tick(time.Second)
 	var failure error
 	for failure == nil && stopping.Err() == nil && ctx.Err() == nil {
 		select {
 		case <-stopping.Done():
 		case <-ctx.Done():
+		case <-heartbeat: // Some proxies report the end of a stream only after the client's next message.
+			_ = stream.Send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_Done{Done: 0}})
 		case consumed := <-records:
 			if failure = handle(consumed.Record); failure == nil {
 				_ = stream.Send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_Done{Done: consumed.Sequence}})
@@ -67,7 +68,7 @@ func consume(stopping context.Context, client pb.StreamServiceClient) error {
 	_ = stream.CloseSend() // The broker commits and leaves the group.
 	<-ctx.Done()
 	if failure != nil {
-		return fmt.Errorf("cannot handle a record: %v", failure)
+		log.Fatal("cannot handle a record: ", failure)
 	}
 	return context.Cause(ctx)
 }
@@ -81,13 +82,15 @@ func main() {
 	}
 	defer conn.Close()
 
+	var backoff retry.Backoff
 	for stopping.Err() == nil {
 		err := consume(stopping, pb.NewStreamServiceClient(conn))
-		if status.Code(err) == codes.Unavailable {
-			log.Println("reconnecting:", err)
-			time.Sleep(time.Second)
-		} else if err != io.EOF { // io.EOF is the status OK.
+		if retry.IsFinal(err) {
 			log.Fatal(err)
+		}
+		if err != io.EOF { // io.EOF is the status OK.
+			log.Println("reconnecting:", err)
+			backoff.Wait()
 		}
 	}
 }

@@ -14,22 +14,25 @@ import (
 
 	"shop/broker"
 	pb "shop/caudal/v1"
+	"shop/retry"
 )
 
-const attempts = 10
+const attempts = 20
 
-var temporary = []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted}
+// A false condition and a reused id are final too.
+var conflicts = []codes.Code{codes.Aborted, codes.AlreadyExists}
 
 func publish(client pb.StreamServiceClient, request *pb.PublishRequest) (*pb.PublishResponse, error) {
+	var backoff retry.Backoff
 	for attempt := 1; ; attempt++ {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		response, err := client.Publish(ctx, request)
 		cancel()
-		if attempt == attempts || !slices.Contains(temporary, status.Code(err)) {
+		if err == nil || attempt == attempts || retry.IsFinal(err) || slices.Contains(conflicts, status.Code(err)) {
 			return response, err
 		}
 		log.Println("retrying:", err)
-		time.Sleep(time.Second)
+		backoff.Wait()
 	}
 }
 

@@ -11,11 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"shop/broker"
 	pb "shop/caudal/v1"
+	"shop/retry"
 )
 
 var receive = &pb.ReceiveRequest{
@@ -71,21 +69,22 @@ func main() {
 	defer conn.Close()
 
 	client := pb.NewQueueServiceClient(conn)
+	var backoff retry.Backoff
 	for stopping.Err() == nil {
 		// The signal does not cancel the call, whose response may already hold a lease.
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		response, err := client.Receive(ctx, receive)
 		cancel()
-		switch status.Code(err) {
-		case codes.OK:
-			for _, leased := range response.Leased {
-				run(client, leased, time.Duration(response.LeaseMs)*time.Millisecond)
-			}
-		case codes.Unavailable, codes.DeadlineExceeded:
-			log.Println("reconnecting:", err)
-			time.Sleep(time.Second)
-		default:
+		if retry.IsFinal(err) {
 			log.Fatal(err)
+		}
+		if err != nil {
+			log.Println("reconnecting:", err)
+			backoff.Wait()
+			continue
+		}
+		for _, leased := range response.Leased {
+			run(client, leased, time.Duration(response.LeaseMs)*time.Millisecond)
 		}
 	}
 }
