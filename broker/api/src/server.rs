@@ -80,7 +80,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let Parts { about, handle, views, readers, store, clock, life, meters, oidc, webhooks, connections } =
         parts;
     let tls = about.directory.tls();
-    let security = Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections);
+    let security = Security::new(tls.mode(), &about, Arc::clone(&views), clock, oidc, connections);
     let security = Arc::new(security.with_user_rules(about.user_rules.clone(), about.subject_format));
     let connections = Connections::new(tls);
     let inflating = Inflating::new(readers.clone(), views.sizing.decompressions());

@@ -18,7 +18,9 @@ async fn logins_tell_no_names_and_go_on_without_a_majority() {
     let token = scram(&first, "ann", PASSWORD).await.1.unwrap();
     assert_eq!(first.clone().with("authorization", &token).refusal().await, "");
     assert_eq!(first.refusal().await, "NOT_AUTHENTICATED", "the next request of a proxy is another client's");
-    assert_eq!(second.with("authorization", &token).refusal().await, "NOT_AUTHENTICATED");
+    let second = second.with("authorization", &token);
+    wait::until_async("every broker accepts the token", async || wait::equal(second.refusal().await, ""))
+        .await;
     assert_eq!(secured.plaintext().with("authorization", &token).refusal().await, "TLS_REQUIRED");
     let large = v1::AuthenticateRequest { message: vec![0; 2000].into(), ..Default::default() };
     assert!(first.ask::<()>("Authenticate", large).await.unwrap_err().message().contains("bytes of a login"));

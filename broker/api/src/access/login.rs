@@ -210,11 +210,8 @@ impl Security {
     pub(crate) fn token(&self, identity: &Identity) -> Option<String> {
         let Identity::User(login) = identity else { return None };
         let ProvenBy::Password { generation } = login.by else { return None };
-        Some(self.tokens.issue(Claims {
-            user: login.user,
-            generation,
-            until_ms: self.clock.now().mono_ms + TOKEN_MS,
-        }))
+        let until_ms = self.clock.now().wall_ms.saturating_add_unsigned(TOKEN_MS);
+        self.tokens.issue(Claims { user: login.user, generation, until_ms })
     }
 
     /// Derives keys beside the shards' threads.
@@ -236,10 +233,14 @@ impl Security {
 
     /// Not audited: the login that the token came from was, and after a restart every client brings an old one.
     fn by_token(&self, token: &str) -> Result<(Identity, u64), Refusal> {
-        let why = "the token has expired, or was issued by another broker or before a restart: log in again";
-        let claims = self.tokens.read(token, self.clock.now().mono_ms);
+        let why = "the token has expired, or is from another cluster or an earlier cluster key: log in again";
+        let now = self.clock.now();
+        let claims = self.tokens.read(token, now.wall_ms);
         let Claims { user, generation, until_ms } = claims.ok_or(AccessRefusal::NotAuthenticated { why })?;
-        Ok((self.identity(user, ProvenBy::Password { generation }), until_ms))
+        Ok((
+            self.identity(user, ProvenBy::Password { generation }),
+            now.mono_ms + until_ms.abs_diff(now.wall_ms),
+        ))
     }
 
     pub(super) fn of_subject(

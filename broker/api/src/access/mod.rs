@@ -57,6 +57,7 @@ pub use self::session::Authenticated;
 pub use self::sigv4::{AccessKeyClaim, RequestSignature, SignatureError, UnverifiedRequest};
 pub use self::subjects::Name as SubjectName;
 use crate::budget::permits::Permits;
+use crate::context::about::About;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
 
 /// One for the broker.
@@ -88,6 +89,7 @@ impl Security {
     /// `connections` is how many all listeners together may have.
     pub(crate) fn new(
         mode: Mode,
+        about: &Arc<About>,
         views: Arc<Views>,
         clock: Clock,
         provider: Option<Arc<Provider>>,
@@ -104,7 +106,7 @@ impl Security {
             next_subject_log_ms: AtomicU64::new(0),
             next_spelling_log_ms: AtomicU64::new(0),
             rejected_tokens: oidc_login::RejectedTokens::default(),
-            tokens: tokens::Tokens::new(),
+            tokens: tokens::Tokens::new(about),
             guesses: guesses::Guesses::default(),
             deriving: Permits::new(DERIVATIONS_AT_ONCE / 2, DERIVATIONS_AT_ONCE),
             usages: quotas::Usages::default(),

@@ -86,7 +86,8 @@ async fn no_more_batches_are_accepted_than_outcomes_have_room() {
 #[tokio::test]
 async fn a_listener_that_checks_nothing_cannot_write_for_a_stranger() {
     let (context, partition, mut calls) = broker();
-    let security = Security::new(Mode::Required, Arc::clone(&context.views), context.clock, None, 1);
+    let security =
+        Security::new(Mode::Required, &context.about, Arc::clone(&context.views), context.clock, None, 1);
     let context = RequestContext { security: Arc::new(security), ..context };
     let streamed = Appender::new(&context).submit(&context, (), &partition, batch(1), Acks::All).await;
     assert!(matches!(streamed, Err(Refusal::Access(_))), "{streamed:?}");

@@ -136,7 +136,8 @@ async fn a_partition_is_idle_only_at_the_end_that_its_reader_may_see() {
 #[tokio::test]
 async fn an_empty_partition_needs_permission_too() {
     let context = detached().unwrap();
-    let security = Security::new(Mode::Required, Arc::clone(&context.views), context.clock, None, 1);
+    let security =
+        Security::new(Mode::Required, &context.about, Arc::clone(&context.views), context.clock, None, 1);
     let context = RequestContext { security: Arc::new(security), ..context };
     let results = Poll { min_bytes: 0, ..poll_of(&context) }.run().await;
     assert!(results.iter().all(|result| matches!(result, PollResult::Refused(Refusal::Access(_)))));
