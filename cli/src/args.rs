@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::FalseyValueParser;
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
@@ -57,6 +58,9 @@ pub(crate) struct Global {
     /// Bootstrap brokers; one reachable broker is enough [env: CAUDAL_BROKERS] [default: 127.0.0.1:7171]
     #[arg(short, long, global = true, value_name = "HOST[:PORT][,…]")]
     pub(crate) brokers: Option<String>,
+    /// Connect only to the bootstrap brokers, which pass calls to the others [env: CAUDAL_ONE_ADDRESS]
+    #[arg(long, global = true, env = "CAUDAL_ONE_ADDRESS", hide_env = true, value_parser = FalseyValueParser::new())]
+    pub(crate) one_address: bool,
     /// Use the brokers and credentials of [profile.NAME] in ~/.config/caudal/config.toml [env: CAUDAL_PROFILE]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) profile: Option<String>,

@@ -62,6 +62,7 @@ impl Context {
         }
         let mut config = ClientConfig::new(brokers.unwrap_or(BROKERS_DEFAULT));
         config.brokers = config.brokers.iter().map(|address| with_port(address)).collect();
+        config.one_address = global.one_address;
         config.request_timeout = timeout;
         config.connect_timeout = timeout.min(config.connect_timeout);
         config.client_id = concat!("caudal-cli/", env!("CARGO_PKG_VERSION")).to_owned();

@@ -3,6 +3,7 @@
 mod builder;
 mod identity;
 mod request;
+mod route;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -55,8 +56,8 @@ struct Inner {
 struct KnownCluster {
     /// What the first response has reported; see `identity.rs`.
     cluster_id: Option<AsciiMetadataValue>,
-    /// The address that the only broker advertises, while the broker is reached at a configured one instead.
-    avoided: Option<String>,
+    /// Advertised addresses whose brokers are reached through a configured one, and since when; see `route.rs`.
+    avoided: BTreeMap<String, Instant>,
     /// How many connections have turned out to lead to another cluster.
     misdirected: u64,
     /// Open control connections by address.

@@ -55,8 +55,10 @@ pub const FETCH_SILENT_HEARTBEATS: u32 = 3;
 /// If a produce stream gets no response for this long, the client looks up the leader on another broker. If the leader has
 /// changed, the stream is given up. A machine that is cut off from the network does not reset its connections.
 pub const PRODUCE_SILENCE_MAX: Duration = Duration::from_millis(500);
-/// How long the advertised address of a cluster's only broker is tried alone. Then a configured address is tried as well.
+/// How long a broker's advertised address is tried alone. Then a configured address is tried as well.
 pub(crate) const ADVERTISED_HEAD_START: Duration = Duration::from_millis(250);
+/// After this time, a new connection tries an advertised address again that was unreachable.
+pub(crate) const DETOUR_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The reason of a release or a rejection. Brokers keep no more.
 pub(crate) const QUEUE_REASON_BYTES: usize = 512;
@@ -225,6 +227,9 @@ pub struct ClientConfig {
     pub request_timeout: Duration,
     /// A name for the user agent, to distinguish clients in a broker's log.
     pub client_id: String,
+    /// Connects only to `brokers`, which pass calls to the other brokers. Otherwise, that happens only for a broker that is
+    /// unreachable at its advertised address.
+    pub one_address: bool,
 }
 
 impl Default for ClientConfig {
@@ -234,6 +239,7 @@ impl Default for ClientConfig {
             connect_timeout: CONNECT_TIMEOUT,
             request_timeout: REQUEST_TIMEOUT,
             client_id: concat!("caudal-client/", env!("CARGO_PKG_VERSION")).to_owned(),
+            one_address: false,
         }
     }
 }

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use caudal_proto::rpc::{BROKER_HEADER, BROKER_UNREACHABLE};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::body::Body;
-use tonic::codegen::Service;
-use tonic::codegen::http::Request;
+use tonic::codegen::http::{Request, Response, StatusCode};
+use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Endpoint;
+use tonic::{ConnectError, Status};
 
 use crate::config::{
     CONNECTION_WINDOW_BYTES, ClientConfig, FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT,
@@ -21,7 +23,84 @@ use crate::lookup::{PlaintextConnector, RESOLVER};
 use crate::security::{Authorization, Connector, Security};
 
 /// A connection to one broker. It is opened again when it has ended.
-pub(crate) type Connection = tonic::transport::Channel;
+#[derive(Debug, Clone)]
+pub(crate) struct Connection {
+    channel: tonic::transport::Channel,
+    address: Arc<str>,
+    /// Set if the calls are meant for a broker that need not be the one at `address`.
+    destination: Option<Destination>,
+}
+
+impl Connection {
+    /// The address that was dialled.
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+}
+
+impl Service<Request<Body>> for Connection {
+    type Response = Response<Body>;
+    type Error = StdError;
+    type Future = BoxFuture<Response<Body>, StdError>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+        self.channel.poll_ready(cx).map_err(StdError::from)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let detour = self.destination.map(|destination| (destination, Arc::clone(&self.address)));
+        if let Some((destination, _)) = &detour {
+            request.headers_mut().insert(BROKER_HEADER, destination.node.into());
+        }
+
+        let response = self.channel.call(request);
+        Box::pin(async move {
+            let response = response.await?;
+            if let Some((destination, entry)) = detour {
+                destination.check(&entry, &response)?;
+            }
+            Ok(response)
+        })
+    }
+}
+
+/// The broker to which another one passes the calls of a connection.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Destination {
+    pub(crate) node: i32,
+    /// The cluster has no other broker.
+    pub(crate) is_alone: bool,
+}
+
+impl Destination {
+    /// Marks the error of an address that works, but does not lead to the destination.
+    const UNREACHABLE: &str = "unreachable_node";
+
+    pub(crate) fn is_unreachable(error: &Error) -> bool {
+        error.metadata().contains_key(Self::UNREACHABLE)
+    }
+
+    /// Fails unless the response is the destination's, or an error.
+    fn check(self, entry: &str, response: &Response<Body>) -> Result<(), StdError> {
+        let node = self.node;
+        let is_success =
+            response.status() == StatusCode::OK && !response.headers().contains_key("grpc-status");
+
+        match response.headers().get(BROKER_HEADER) {
+            // Nothing was sent, as when a broker refuses a direct connection.
+            Some(outcome) if outcome == BROKER_UNREACHABLE => {
+                let error = Error::new(ErrorKind::Unreachable, format!("{entry} cannot reach node {node}"));
+                Err(ConnectError(error.with(Self::UNREACHABLE, node).into()).into())
+            }
+            None if is_success && !self.is_alone => {
+                let why =
+                    format!("it does not pass calls to node {node}: upgrade the broker at that address");
+                Err(Status::unavailable(why).into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
 
 /// A connection whose requests carry the client's login: see `Client::request`.
 pub(crate) type Channel = InterceptedService<Connection, Authorization>;
@@ -85,6 +164,7 @@ pub(crate) async fn connect(
     config: &ClientConfig,
     security: Option<&Arc<Security>>,
     address: &str,
+    destination: Option<Destination>,
 ) -> Result<Connection, Error> {
     let mut endpoint = endpoint(config, address)?;
     let tls = security.map(|security| Connector { security: security.clone(), address: address.to_owned() });
@@ -113,7 +193,7 @@ pub(crate) async fn connect(
     };
     // The connectors' limits also apply when a channel reconnects. This one covers all attempts.
     match timeout(limit, connecting).await {
-        Ok(Ok(channel)) => Ok(channel),
+        Ok(Ok(channel)) => Ok(Connection { channel, address: address.into(), destination }),
         Ok(Err(source)) => {
             if let Some(handshake) = cause::<Error>(&source) {
                 return Err(handshake.clone());

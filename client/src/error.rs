@@ -299,10 +299,11 @@ fn kind_of_code(code: Code) -> ErrorKind {
         Code::ResourceExhausted => ErrorKind::Busy,
         Code::Unimplemented => ErrorKind::Unsupported,
         Code::DeadlineExceeded => ErrorKind::TimedOut,
-        Code::Unavailable | Code::Cancelled | Code::Unknown => ErrorKind::Unreachable,
+        // A proxy that resets a stream causes `Internal`.
+        Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal => ErrorKind::Unreachable,
         Code::DataLoss => ErrorKind::Damaged,
         Code::Aborted => ErrorKind::UnknownOutcome,
-        Code::Ok | Code::Internal => ErrorKind::Internal,
+        Code::Ok => ErrorKind::Internal,
     }
 }
 

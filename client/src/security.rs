@@ -48,7 +48,7 @@ struct State {
     /// A warning has said that the files cannot be used.
     is_told: bool,
     attempt: login::Attempt,
-    /// By the broker's address.
+    /// By the address that issued them. No other address gets them.
     tokens: BTreeMap<String, login::Token>,
     /// The cluster key's certificate from the last handshake, in DER.
     authority: Option<Vec<u8>>,

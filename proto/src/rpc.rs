@@ -14,6 +14,15 @@ use tonic::{Extensions, Request, Status};
 /// The header that names the cluster for which a request is meant. A broker of another cluster rejects the request.
 pub const CLUSTER_ID_HEADER: &str = "caudal-cluster-id";
 
+/// The header with the id of the broker that must serve a call. Any other broker passes the call to that one.
+pub const BROKER_HEADER: &str = "caudal-broker";
+
+/// The value of [`BROKER_HEADER`] in a response, if the broker that got the call has understood the header.
+pub const BROKER_REACHED: &str = "reached";
+
+/// The same if the call was not passed on, and so had no effect.
+pub const BROKER_UNREACHABLE: &str = "unreachable";
+
 /// The `idempotency_level` option of a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Idempotency {

@@ -53,6 +53,7 @@ mod memory;
 mod migrate;
 mod missing_segments;
 mod offset_expiry;
+mod one_address;
 mod outages;
 mod page_output;
 mod page_runner;

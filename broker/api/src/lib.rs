@@ -57,6 +57,7 @@ pub mod transactions;
 pub mod webhooks;
 
 pub use self::context::RequestContext;
+pub use self::remote::passage::NotPassed;
 
 /// The future of a large call. As an `async fn`, the call would be compiled again in every listener that awaits it.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

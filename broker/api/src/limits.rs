@@ -117,6 +117,15 @@ pub const SALT_BYTES: usize = 24;
 /// How long a token from `Authenticate` opens requests.
 pub const TOKEN_MS: u64 = 60 * 60 * 1000;
 
+/// What a broker receives ahead of the client for a call that it has passed to another broker.
+pub(crate) const PASSAGE_STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// The same for all calls of one client connection to one broker.
+pub(crate) const PASSAGE_CONNECTION_WINDOW_BYTES: u32 = 4 * PASSAGE_STREAM_WINDOW_BYTES;
+
+/// The largest HTTP/2 frame of their responses.
+pub(crate) const PASSAGE_FRAME_BYTES_MAX: u32 = 256 * 1024;
+
 /// How far the clock of an OpenID provider may differ from the cluster's time.
 pub const OIDC_LEEWAY_MS: i64 = 30_000;
 

@@ -59,6 +59,12 @@ impl ClientBuilder {
         self
     }
 
+    /// Connects only to the configured addresses, such as a load balancer's, and never to those that the brokers advertise.
+    pub fn one_address(mut self, one_address: bool) -> Self {
+        self.config.one_address = one_address;
+        self
+    }
+
     /// Takes the CA and the credentials from a profile, unless other methods set them. The brokers stay.
     pub fn profile(mut self, profile: Profile) -> Self {
         self.security.profile = profile;

@@ -4,8 +4,6 @@
 //! The first response fixes the cluster's id. Each new connection then asks its broker for the id, which works with all
 //! releases. Requests also carry it in a header, because a channel reconnects without that check.
 
-use std::pin::{Pin, pin};
-
 use caudal_proto::methods;
 use caudal_proto::v1::{GetMetadataRequest, GetMetadataResponse};
 use tokio::task::JoinSet;
@@ -14,14 +12,11 @@ use tonic::Code;
 
 use super::Client;
 use super::request::{decode, send_on};
-use crate::config::{ADVERTISED_HEAD_START, METADATA_PATIENCE};
-use crate::connection::{self, Channel, Connection, cause};
+use crate::config::METADATA_PATIENCE;
+use crate::connection::{self, Channel, Connection, Destination, cause};
 use crate::error::{Error, ErrorKind};
 use crate::lookup::{self, RESOLVER};
 use crate::security::Authorization;
-
-/// Boxed, so that the checks do not enlarge the future of every call.
-type Connecting<'a> = Pin<Box<dyn Future<Output = Result<Connection, Error>> + Send + 'a>>;
 
 /// Marks the error of a broker that has accepted a connection, but has not named its cluster in time.
 const SILENT: &str = "silent_broker";
@@ -37,45 +32,16 @@ impl Client {
         }
     }
 
-    /// A new connection to the broker that has this address. The only broker of a cluster is also reached at a configured one.
-    pub(crate) fn new_connection<'a>(&'a self, address: &'a str) -> Connecting<'a> {
-        Box::pin(async move {
-            let mut advertised = pin!(self.verified(address));
-            let Some(configured) = self.other_address(address) else { return advertised.await };
-            // The login of this connection is kept under the advertised address, so that address must not get it again.
-            let mut configured = pin!(async {
-                let connection = self.verified(&configured).await;
-                self.known().avoided = connection.is_ok().then(|| address.to_owned());
-                connection
-            });
-            if self.known().avoided.as_deref() == Some(address) {
-                return configured.await;
-            }
-            match timeout(ADVERTISED_HEAD_START, &mut advertised).await {
-                Ok(Ok(connection)) => Ok(connection),
-                Ok(Err(_)) => configured.await,
-                Err(_) => tokio::select! {
-                    first = &mut advertised => if first.is_ok() { first } else { configured.await },
-                    first = &mut configured => if first.is_ok() { first } else { advertised.await },
-                },
-            }
-        })
-    }
-
-    /// The most promising configured address, if the cluster has one broker, which advertises an address that is not configured.
-    fn other_address(&self, advertised: &str) -> Option<String> {
-        let (known, configured) = (self.known(), &self.config().brokers);
-        if known.learned != [advertised] || configured.iter().any(|it| it == advertised) {
-            return None;
-        }
-        known.in_order(configured).into_iter().find(|address| configured.contains(address))
-    }
-
-    async fn verified(&self, address: &str) -> Result<Connection, Error> {
+    /// A new connection to `address`, whose broker passes the calls on if they have a `destination`.
+    pub(super) async fn verified(
+        &self,
+        address: &str,
+        destination: Option<Destination>,
+    ) -> Result<Connection, Error> {
         let Some(expected) = self.cluster_id() else {
-            return connection::connect(self.config(), self.security(), address).await;
+            return connection::connect(self.config(), self.security(), address, destination).await;
         };
-        let (connection, found) = self.probe(address).await?;
+        let (connection, found) = self.probe(address, destination).await?;
         if found == expected || self.adopt(address, &expected, &found).await {
             return Ok(connection);
         }
@@ -87,17 +53,21 @@ impl Client {
     }
 
     /// Connects, and returns the id of the cluster at this address.
-    async fn probe(&self, address: &str) -> Result<(Connection, String), Error> {
-        let connection = connection::connect(self.config(), self.security(), address).await?;
+    async fn probe(
+        &self,
+        address: &str,
+        destination: Option<Destination>,
+    ) -> Result<(Connection, String), Error> {
+        let connection = connection::connect(self.config(), self.security(), address, destination).await?;
         let call = methods::GET_METADATA.call(GetMetadataRequest::default());
         let send = |login| send_on(Channel::new(connection.clone(), login), &call);
         let request = async {
             let response = match self.security() {
                 None => send(Authorization::default()).await,
-                Some(security) => match send(security.authorization(address, &connection).await?).await {
+                Some(security) => match send(security.authorization(&connection).await?).await {
                     // The token is from before the broker's restart.
                     Err(status) if status.code() == Code::Unauthenticated => {
-                        send(security.renew(address, &connection).await?).await
+                        send(security.renew(&connection).await?).await
                     }
                     response => response,
                 },
@@ -139,6 +109,7 @@ impl Client {
             );
             (known.cluster_id, known.learned) = (new.parse().ok(), Vec::new());
             known.channels.clear();
+            known.nodes.clear();
         }
         known.cluster_id.as_ref().is_some_and(|id| id == new)
     }
@@ -148,7 +119,7 @@ impl Client {
         // The caller's own timeout must not end the check every time.
         let (listens, probed) = tokio::join!(
             timeout(METADATA_PATIENCE, lookup::connect(address, self.config().connect_timeout)),
-            timeout(METADATA_PATIENCE, self.probe(address))
+            timeout(METADATA_PATIENCE, self.probe(address, None))
         );
         match probed {
             Ok(Ok((_, id))) => id == cluster_id,

@@ -105,16 +105,14 @@ impl Client {
     {
         let failed = |status| Failed::or_connection(Error::status(address, status), Failed::Request);
         let no_login = |error| Failed::or_connection(error, Failed::Login);
-        let header = self.headers(address, &connection).await.map_err(no_login)?;
+        let header = self.headers(&connection).await.map_err(no_login)?;
         let status = match attempt(Channel::new(connection.clone(), header)).await {
             Ok(response) => return Ok(response),
             Err(status) => status,
         };
         let needs_connection = match self.security().filter(|_| status.code() == Code::Unauthenticated) {
             // Only a new connection shows a new certificate.
-            Some(security) => {
-                Box::pin(security.renew(address, &connection)).await.map_err(no_login)?.is_empty()
-            }
+            Some(security) => Box::pin(security.renew(&connection)).await.map_err(no_login)?.is_empty(),
             None => match failed(status) {
                 // The connection was opened again without a check, and a new one gets that check.
                 Failed::Connection(error) if error.reason() == Some(Reason::WrongCluster) => {
@@ -128,7 +126,7 @@ impl Client {
             self.known().channels.remove(address);
             connection = Box::pin(self.new_connection(address)).await.map_err(Failed::Connection)?;
         }
-        let header = self.headers(address, &connection).await.map_err(no_login)?;
+        let header = self.headers(&connection).await.map_err(no_login)?;
         attempt(Channel::new(connection, header)).await.map_err(failed)
     }
 
@@ -138,10 +136,10 @@ impl Client {
     }
 
     /// The login for this broker, and the cluster's id.
-    async fn headers(&self, address: &str, connection: &Connection) -> Result<Authorization, Error> {
+    async fn headers(&self, connection: &Connection) -> Result<Authorization, Error> {
         let login = match self.security() {
             // Boxed, so that a login does not enlarge the future of every call.
-            Some(security) => Box::pin(security.authorization(address, connection)).await?,
+            Some(security) => Box::pin(security.authorization(connection)).await?,
             None => Authorization::default(),
         };
         Ok(login.for_cluster(self.known().cluster_id.clone()))

@@ -175,12 +175,11 @@ impl TopicReader {
                 self.client.doubt(&address);
             }
 
-            // A stream ends with its login, and a broken connection can look like an internal error.
+            // A stream ends with its login.
             let is_expired = was_open && error.reason() == Some(Reason::NotAuthenticated);
-            let is_broken = error.reason().is_none() && error.kind() == ErrorKind::Internal;
             let wait = retry::backoff(round, clock::random());
             let deadline = *deadline.get_or_insert(clock::now() + self.client.config().request_timeout);
-            if !(error.is_retriable() || is_expired || is_broken) || clock::now() + wait >= deadline {
+            if !(error.is_retriable() || is_expired) || clock::now() + wait >= deadline {
                 return Err(error);
             }
             sleep(wait).await;

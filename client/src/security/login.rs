@@ -77,22 +77,21 @@ impl Attempt {
 
 impl Security {
     /// The header for a request to this broker. It logs in if there is no token yet, or an old one.
-    pub(crate) async fn authorization(
-        &self,
-        address: &str,
-        connection: &Connection,
-    ) -> Result<Authorization, Error> {
+    pub(crate) async fn authorization(&self, connection: &Connection) -> Result<Authorization, Error> {
         let now = clock::session_now();
-        if let Some(token) = self.state().tokens.get(address).filter(|token| now < token.renew_at) {
+        if let Some(token) =
+            self.state().tokens.get(connection.address()).filter(|token| now < token.renew_at)
+        {
             return Ok(token.header.clone());
         }
-        self.renew(address, connection).await
+        self.renew(connection).await
     }
 
     /// Like `authorization`, without a token from before.
     ///
     /// Tasks do not wait for each other's logins: a group's heartbeats must go on while the application's runtime is blocked.
-    pub(crate) async fn renew(&self, address: &str, connection: &Connection) -> Result<Authorization, Error> {
+    pub(crate) async fn renew(&self, connection: &Connection) -> Result<Authorization, Error> {
+        let address = connection.address();
         let now = clock::session_now();
         self.state().tokens.retain(|of, token| of != address && now < token.renew_at);
         match &self.current().await.login {

@@ -24,12 +24,12 @@ fn an_address_that_leads_nowhere_is_named_soon() {
     // It accepts connections but never answers.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = nobody.local_addr().unwrap().to_string();
-    // A single broker would be reached at its configured address.
+    // Without a cluster key, the other brokers use that address too, and so cannot pass calls on.
     let mut cluster = Fixture::new().topic("t -p 1 -r 1").cluster(3);
     let leader = cluster.leader("t", 0);
     cluster.brokers[leader].stop().unwrap();
     cluster.brokers[leader].restart_with(&[&format!("grpc.advertise={address}")]).unwrap();
-    let broker = &cluster.brokers[leader];
+    let broker = &cluster.brokers[(leader + 1) % 3];
     wait::until("the address is known", || wait::contains(broker.ok("cluster nodes"), &address));
     let ran = broker.input("x\n").run("produce t --delivery-timeout 4s");
     let line = ran.stderr.lines().next().unwrap_or_default();

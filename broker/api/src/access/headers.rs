@@ -7,7 +7,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use crate::access::caller::{Caller, Identity};
 
 /// Marks a forwarded request: it is not forwarded again.
-const FORWARDED: &str = "caudal-forwarded";
+pub(crate) const FORWARDED: &str = "caudal-forwarded";
 
 /// Names the caller of a forwarded request. A request of another broker without it is that broker's own.
 pub(crate) const CALLER: &str = "caudal-caller";

@@ -116,12 +116,16 @@ impl Connections {
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| Refusal::Internal { why: format!("invalid address {address:?}: {error}") })?;
-        // Also without TLS: only its socket options close a connection whose link is cut. Otherwise, calls would wait for TCP's
-        // next retransmission long after the link has recovered.
-        let connector = Connector(Arc::clone(&self.tls), member.clone());
-        let channel = Arc::new(endpoint.connect_with_connector_lazy(connector));
+        let channel = Arc::new(self.open(&endpoint, member));
         pool.channels.push(Arc::clone(&channel));
         Ok(channel)
+    }
+
+    /// A connection of its own to a broker, with the settings of `endpoint`.
+    pub(super) fn open(&self, endpoint: &Endpoint, member: &Member) -> Channel {
+        // Also without TLS: only its socket options close a connection whose link is cut. Otherwise, calls would wait for TCP's
+        // next retransmission long after the link has recovered.
+        endpoint.connect_with_connector_lazy(Connector(Arc::clone(&self.tls), member.clone()))
     }
 }
 

@@ -5,6 +5,7 @@
 //! | the leader of one partition | [`RequestContext::forward`], [`RequestContext::at_leader`] |
 //! | the leaders of many partitions | [`Leaders`] |
 //! | particular brokers | [`RequestContext::query`], [`RequestContext::query_others`] |
+//! | the broker that a client names | [`RequestContext::pass_call`] |
 //!
 //! # Invariants
 //! * A request takes one hop, and names its caller, whose permissions the other broker checks.
@@ -13,6 +14,7 @@
 mod connections;
 mod leaders;
 pub(crate) mod outages;
+pub(crate) mod passage;
 
 use std::convert::identity;
 use std::time::Duration;

@@ -12,6 +12,7 @@ use caudal_broker_api::access::{ClientConnection, StreamLogin};
 use caudal_broker_api::budget::{Next, Progress, RequestSlot};
 use caudal_broker_api::errors::{Refusal, partition_error};
 use caudal_proto::methods::{CONSUME, PRODUCE_STREAM};
+use caudal_proto::rpc::BROKER_HEADER;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use tonic::body::Body;
 use tonic::codegen::Service;
@@ -25,7 +26,7 @@ use super::incoming::Measured;
 use super::status::{for_consumer, status, understood};
 use super::weight::Weight;
 use super::windows::{LargeWindow, LargeWindows};
-use super::{counted, own_body, rest};
+use super::{counted, own_body, passage, rest};
 use crate::limits::LONG_FROM_BYTES;
 use crate::{STANDARD_SERVICES, table};
 
@@ -74,6 +75,12 @@ where
         let (mut guarded, clock) = (self.clone(), self.context.clock());
         let method = route.as_ref().map_or_else(|| counted::method(request.uri().path()), |it| it.counter);
         let (is_stream, since) = (self.extensions.methods()[method].is_stream, clock.micros());
+        if let Some(row) = passage::for_another_broker(&self.context, &request) {
+            return Box::pin(
+                async move { Ok(passage::pass(&guarded.context, row, is_stream, request).await) },
+            );
+        }
+        let names_broker = request.headers().contains_key(BROKER_HEADER);
         let is_consumer = request.uri().path() == CONSUME.info.path;
         let rejection = move |refusal| {
             if is_consumer { for_consumer(partition_error(&refusal)) } else { status(&refusal) }
@@ -81,7 +88,10 @@ where
         Box::pin(async move {
             let served = guarded.serve(request, route, is_stream).await;
             let micros = (served.is_ok() && !is_stream).then(|| clock.micros() - since);
-            let response = served.unwrap_or_else(|refusal| rejection(refusal).into_http());
+            let mut response = served.unwrap_or_else(|refusal| rejection(refusal).into_http());
+            if names_broker {
+                passage::confirm(&mut response);
+            }
             // A method that fails before its first answer leaves its status in the extensions of the response.
             guarded.context.meter().requests.count(
                 method,
@@ -187,7 +197,7 @@ fn encode(mut body: Body) -> (Option<Result<Frame<Bytes>, tonic::Status>>, Body)
 }
 
 /// A response's body that reports its progress.
-struct Watched {
+pub(crate) struct Watched {
     /// What was taken from `body` beside the shard's thread.
     first: Option<Result<Frame<Bytes>, tonic::Status>>,
     body: Body,
@@ -202,6 +212,29 @@ struct Watched {
     is_extension: bool,
     /// Its responses do not count against their client's address.
     is_supervised: bool,
+}
+
+impl Watched {
+    /// For the response of another broker.
+    pub(crate) fn passed(
+        body: Body,
+        progress: Arc<Progress>,
+        slot: Arc<RequestSlot>,
+        login: Option<StreamLogin>,
+        is_fetch: bool,
+    ) -> Watched {
+        Watched {
+            first: None,
+            body,
+            progress,
+            slot,
+            _window: None,
+            login,
+            is_fetch,
+            is_extension: false,
+            is_supervised: false,
+        }
+    }
 }
 
 impl HttpBody for Watched {

@@ -27,6 +27,7 @@ mod incoming;
 mod last_byte;
 pub mod limits;
 mod own_body;
+mod passage;
 mod produce;
 mod produce_stream;
 mod publish;
