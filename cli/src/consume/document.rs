@@ -30,6 +30,14 @@ pub(super) fn write(
     Ok(())
 }
 
+/// Adds the field `version` to the object that [`write`] has appended last.
+pub(super) fn add_version(version: &str, out: &mut Vec<u8>) {
+    let field = format!(",\"version\":{}", serde_json::Value::from(version));
+    let end = out.len() - "}\n".len();
+
+    out.splice(end..end, field.into_bytes());
+}
+
 #[cfg(test)]
 mod tests {
     use caudal_client::Header;

@@ -65,7 +65,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         match latest {
             Some(latest) => {
                 context.detail(&format!("key {key:?} has version {}", latest.version));
-                output.add(&latest.record).await?;
+                output.add_with_version(&latest.record, &latest.version).await?;
             }
             None => missing.push(format!("{key:?}")),
         }

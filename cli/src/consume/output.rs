@@ -37,6 +37,16 @@ impl Output {
         self.add_decoded(record, &decoded)
     }
 
+    /// Adds a record with its version, which only JSON shows.
+    pub(super) async fn add_with_version(&mut self, record: &Record, version: &str) -> Result<(), Failure> {
+        self.add(record).await?;
+
+        if matches!(self.form, RecordForm::Json | RecordForm::EmbeddedJson) {
+            document::add_version(version, &mut self.bytes);
+        }
+        Ok(())
+    }
+
     pub(super) async fn decode(&mut self, record: &Record) -> Result<Decoded, Failure> {
         let Some(decoder) = &self.decoder else { return Ok(Decoded::default()) };
         self.is_decoding = true;

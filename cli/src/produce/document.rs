@@ -21,6 +21,8 @@ struct Document<'a> {
     _partition: IgnoredAny,
     #[serde(default, rename = "offset")]
     _offset: IgnoredAny,
+    #[serde(default, rename = "version")]
+    _version: IgnoredAny,
     timestamp: Option<i64>,
     #[serde(borrow)]
     key: Option<&'a RawValue>,

@@ -55,3 +55,15 @@ async fn records_with_a_schema_are_decoded() {
     assert_eq!(broker.ok("consume orders --key a -e --decode"), "{\"id\":7}\n");
     assert_eq!(http::get(&broker, "orders/keys/a", "").json["value"]["id"], 7);
 }
+
+#[test]
+fn the_json_of_get_has_the_version_for_a_conditional_write() {
+    let broker = Fixture::new().topic("cars -c key.index=true").broker();
+    broker.input("free\n").ok("produce cars -k car-42");
+    let printed = broker.run("get cars car-42 --json");
+    let command = format!("produce cars -f json --expect {}", printed.json()["version"].as_str().unwrap());
+
+    broker.input(&printed.stdout).ok(&command);
+    broker.input(&printed.stdout).fails(&command, 7);
+    assert_eq!(broker.ok("consume cars -e"), "free\nfree\n");
+}
