@@ -1,20 +1,14 @@
-"""HAProxy in front of brokers, and a network namespace in which its listener is the only thing to connect to."""
+"""HAProxy in front of brokers, as a TCP load balancer."""
 
-import ctypes
-import os
 import re
 import socket
 import subprocess
-import sys
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.testbed import PATIENCE, Broken, Broker, lifeline, wait_until
-
-NAME = "balancer.caudal.test"
-CLONE_NEWNET = 0x40000000
+from tests.testbed import PATIENCE, Broker, wait_until
+from tests.streams.proxy import Proxy
 
 # The configuration of the deployment guide, with faster failover. The listener is inherited from this process.
 CONFIGURATION = """\
@@ -33,41 +27,18 @@ listen caudal
     option redispatch 1
     option httpchk GET /readyz
 """
-SERVER = "    server broker{node} {address} check inter 1s port {http_port} check-ssl verify required ca-file {ca}\n"
+SERVER = "    server broker{node} {address} check inter 1s port {http_port}{tls}\n"
 
 
-def listen_in_new_namespace() -> tuple[socket.socket, int]:
-    """Moves the calling thread into a new namespace. Returns a listener in it, and a descriptor of the namespace."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
-        raise Broken(f"cannot create a network namespace, which needs root: {os.strerror(ctypes.get_errno())}")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    return socket.create_server(("127.0.0.1", 0)), os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-
-
-class HAProxy:
-    """Its files are in the working directory. A command that begins with `enter` runs in the clients' namespace."""
+class HAProxy(Proxy):
+    """`ca` is the file of a secured cluster's CA, or empty."""
 
     def __init__(self, brokers: Sequence[Broker], ca: str) -> None:
-        self.brokers = brokers
-        with ThreadPoolExecutor(1) as thread:
-            listener, self._namespace = thread.submit(listen_in_new_namespace).result()
-        self.address = f"{NAME}:{listener.getsockname()[1]}"
-
-        # Each client gets a private /etc/hosts, so that it verifies the certificate against a name that it has resolved.
-        Path("hosts").write_text(f"127.0.0.1 {NAME}\n")
-        self.enter = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._namespace}", "unshare", "--mount"]
-        self.enter += ["sh", "-c", 'mount --no-mtab --bind hosts /etc/hosts && GRPC_DNS_RESOLVER=native exec "$@"', "sh"]
-
-        servers = [SERVER.format(node=broker.node, address=broker.address, http_port=broker.window.split(":")[1], ca=ca) for broker in brokers]
-        Path("haproxy.cfg").write_text(CONFIGURATION.format(listener=listener.fileno()) + "".join(servers))
-        with listener, open("haproxy.log", "wb") as log:
-            command = ["haproxy", "-db", "-f", "haproxy.cfg"]
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, pass_fds=[listener.fileno()], preexec_fn=lifeline.tie)
-
-    def close(self) -> None:
-        self.process.kill()
-        self.process.wait()
-        os.close(self._namespace)
+        super().__init__(brokers)
+        tls = f" check-ssl verify required ca-file {ca}" if ca else ""
+        servers = [SERVER.format(node=broker.node, address=broker.address, http_port=broker.window.split(":")[1], tls=tls) for broker in brokers]
+        Path("haproxy.cfg").write_text(CONFIGURATION.format(listener=self.listener.fileno()) + "".join(servers))
+        self.spawn(["haproxy", "-db", "-f", "haproxy.cfg"])
 
     def command(self, text: str) -> str:
         with socket.socket(socket.AF_UNIX) as connection:
@@ -83,14 +54,7 @@ class HAProxy:
             except (FileNotFoundError, ConnectionRefusedError):
                 return False
 
-        wait_until("HAProxy finds every broker ready", are_ready, interval=0.2, details=Path("haproxy.log").read_text)
-
-    def check_isolation(self) -> None:
-        for broker in self.brokers:
-            program = f"import socket; socket.create_connection(('127.0.0.1', {broker.address.split(':')[1]}))"
-            attempt = subprocess.run([*self.enter, sys.executable, "-c", program], capture_output=True, text=True)
-            if "ConnectionRefusedError" not in attempt.stderr:
-                raise Broken(f"a direct connection from the clients' namespace to broker {broker.node} was not refused: {attempt.stderr}")
+        wait_until("HAProxy finds every broker ready", are_ready, interval=0.2, details=self.log.read_text)
 
     def broker_of(self, pid: int) -> Broker | None:
         """The broker to which a client is connected."""

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tests.testbed import Broken, in_folder, lifeline, offline
 from tests.faults import released
-from tests.streams import haproxy, steps
+from tests.streams import haproxy, proxy, steps
 from tests.streams.id_steps import run_ids
 from tests.streams.key_steps import run_keys
 from tests.streams.workload import CA, TOPICS, Workload, check
@@ -57,7 +57,7 @@ def running(binary: str, old_binary: str = "") -> Iterator[Workload]:
         first = cluster.brokers[0]
         for broker in cluster.brokers:
             broker.settings.remove("http.listen=127.0.0.1:0")
-            broker.settings.append(f"tls.hosts={haproxy.NAME}")
+            broker.settings.append(f"tls.hosts={proxy.NAME}")
             broker.binary = old_binary or binary
         cluster.start()
 
@@ -153,7 +153,7 @@ def main() -> None:
     old_binary = released.binary() if "mixed" in names else ""
     offline.isolate()
     # gRPC would send the connections to the load balancer's name to the closed proxy.
-    os.environ["no_proxy"] += f",{haproxy.NAME}"
+    os.environ["no_proxy"] += f",{proxy.NAME}"
 
     try:
         if faults := [name for name in names if name in steps.STEPS]:
