@@ -150,7 +150,7 @@ pub enum Refusal {
     UnknownConfig {
         /// The key.
         key: String,
-        /// `; did you mean …?`, or empty.
+        /// `; did you mean …?`, or other advice.
         hint: String,
     },
     /// The value does not fit the key.

@@ -46,12 +46,12 @@ pub enum ConfigError {
         why: String,
     },
     /// No such key.
-    #[error("unknown setting {key:?}; did you mean {nearest:?}?")]
+    #[error("unknown setting {key:?}; {hint}")]
     UnknownKey {
         /// The key.
         key: String,
-        /// The most similar known key.
-        nearest: String,
+        /// A similar key, or where the keys are listed.
+        hint: String,
     },
     /// A setting of Kafka's broker.
     #[error("{key:?} is a Kafka broker setting that Caudal does not have: {hint}")]
@@ -211,13 +211,22 @@ pub(super) fn of_topic(key: &str, value: &str, refusal: Refusal) -> ConfigError 
     ConfigError::Value { key: key.to_owned(), value: value.to_owned(), why }
 }
 
-/// The error for an unknown key, with the counterpart of a Kafka setting or the most similar known key.
+/// The error for an unknown key, with the counterpart of a Kafka setting or a similar known key.
 pub(super) fn unknown(key: &str) -> ConfigError {
     if let Some(hint) = kafka_hints::hint(key) {
         return ConfigError::KafkaSetting { key: key.to_owned(), hint };
     }
     let topic: Vec<String> = TOPIC_KEYS.iter().map(|key| format!("{TOPIC}{}", key.name)).collect();
     let known = keys::all().map(|key| key.name).chain(webhook::KEYS).chain(topic.iter().map(String::as_str));
-    let nearest = nearest(key, known).unwrap_or_default().to_owned();
-    ConfigError::UnknownKey { key: key.to_owned(), nearest }
+
+    // The user chooses the middle part of a webhook's key.
+    let of_webhook = || {
+        let (section, rest) = key.split_once('.')?;
+        nearest(&format!("{section}.NAME.{}", rest.split_once('.')?.1), webhook::KEYS)
+    };
+    let hint = match nearest(key, known).or_else(of_webhook) {
+        Some(near) => format!("did you mean {near:?}?"),
+        None => "see docs/reference/settings.md".to_owned(),
+    };
+    ConfigError::UnknownKey { key: key.to_owned(), hint }
 }

@@ -66,12 +66,15 @@ pub enum Start {
 /// No setting has this name.
 pub fn check_key(key: &str) -> Result<(), Refusal> {
     let known = DEFAULTS.map(|(key, ..)| key).into_iter().chain([FORWARD_TO, FORWARD_DELAY_MS]);
-    match nearest(key, known).unwrap_or_default() {
-        nearest if nearest == key => Ok(()),
-        nearest => {
-            Err(GroupRefusal::UnknownSetting { key: key.chars().take(SHOWN_CHARS).collect(), nearest }.into())
-        }
+    if known.clone().any(|name| name == key) {
+        return Ok(());
     }
+
+    let hint = match nearest(key, known.clone()) {
+        Some(near) => format!("did you mean {near}?"),
+        None => format!("use one of {}", Vec::from_iter(known).join(", ")),
+    };
+    Err(GroupRefusal::UnknownSetting { key: key.chars().take(SHOWN_CHARS).collect(), hint }.into())
 }
 
 impl Definition {

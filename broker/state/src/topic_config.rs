@@ -138,13 +138,14 @@ pub struct ConfigValue {
 /// new default never changes an existing topic.
 pub type Values = BTreeMap<String, ConfigValue>;
 
-/// The table's entry for a key. Errors: [`Refusal::UnknownConfig`] with the most similar key.
+/// The table's entry for a key. Errors: [`Refusal::UnknownConfig`] with a similar key, if there is one.
 pub(super) fn key(name: &str) -> Result<&'static TopicKey, Refusal> {
     KEYS.iter().find(|key| key.name == name).ok_or_else(|| {
         let near =
             || nearest(name, KEYS.iter().map(|key| key.name)).map(|near| format!("; did you mean {near:?}?"));
         let removed = removed_by_kafka(name).map(|advice| format!("; Kafka 4 has removed it too: {advice}"));
-        Refusal::UnknownConfig { key: cut(name), hint: removed.or_else(near).unwrap_or_default() }
+        let hint = removed.or_else(near).unwrap_or_else(|| "; see docs/reference/settings.md".to_owned());
+        Refusal::UnknownConfig { key: cut(name), hint }
     })
 }
 

@@ -82,11 +82,10 @@ impl Spellings {
                 |name: &str| strsim::normalized_damerau_levenshtein(&wanted, &name.to_lowercase());
             let (best, nearest) =
                 names.iter().map(|name| (similarity(name), name)).max_by(|a, b| a.0.total_cmp(&b.0))?;
-            (field.is_none() || best >= SIMILAR).then(|| {
-                format!(
-                    "the declaration of '{}' matches no field so far; the nearest name is '{nearest}'",
-                    column.name()
-                )
+            let hint = (best >= SIMILAR).then(|| format!("; the nearest name is '{nearest}'"));
+            (field.is_none() || hint.is_some()).then(|| {
+                let hint = hint.unwrap_or_default();
+                format!("the declaration of '{}' matches no field so far{hint}", column.name())
             })
         };
         declared.iter().filter_map(warning).collect()

@@ -30,8 +30,8 @@ pub enum GroupRefusal {
     IsQueue { group: String },
     #[error("{group:?} is a consumer group, not a queue: use `caudal group`, or choose another name")]
     IsGroup { group: String },
-    #[error("unknown queue setting {key:?}; did you mean {nearest}?")]
-    UnknownSetting { key: String, nearest: &'static str },
+    #[error("unknown queue setting {key:?}; {hint}")]
+    UnknownSetting { key: String, hint: String },
     /// No member has this id.
     #[error(
         "group {group:?} has no member {member}: its session expired, or it never joined; join the group again"

@@ -173,7 +173,7 @@ fn of_groups() -> impl Iterator<Item = GroupRefusal> {
         GroupRefusal::QueueExists { queue: group() },
         GroupRefusal::IsQueue { group: group() },
         GroupRefusal::IsGroup { group: group() },
-        GroupRefusal::UnknownSetting { key: text(), nearest: "order" },
+        GroupRefusal::UnknownSetting { key: text(), hint: text() },
         GroupRefusal::UnknownMember { group: group(), member: member() },
         GroupRefusal::FencedEpoch { member: member(), sent: 1, current: 2 },
         GroupRefusal::FencedInstance { group: group(), instance: text() },
