@@ -146,6 +146,13 @@ fn strftime(bracketed: &str) -> Result<String, String> {
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))
         .ok_or("%d{strftime[…]} requires a time format in square brackets")?;
+    if !layout.contains('%') {
+        let example = caudal_input::with_directives(layout).unwrap_or_else(|| "%F %T".to_owned());
+        return Err(format!(
+            "%d{{strftime[{layout}]}} would print the same text for every time: use directives, as in {example}"
+        ));
+    }
+
     jiff::fmt::strtime::format(layout, &jiff::Timestamp::UNIX_EPOCH.to_zoned(jiff::tz::TimeZone::UTC))
         .map_err(|e| format!("%d{{strftime[{layout}]}}: {e}"))?;
     Ok(layout.to_owned())

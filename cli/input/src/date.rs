@@ -1,11 +1,15 @@
 //! Converts the fields of a column that is declared as `date:FORMAT` to ISO 8601.
 
+mod notation;
+mod pattern;
+
 use std::fmt;
 
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
-use jiff::fmt::strtime;
 
+pub use self::notation::with_directives;
+use self::pattern::Pattern;
 use crate::TimeKind;
 
 pub(crate) const SECOND_NANOS: i64 = 1_000_000_000;
@@ -28,13 +32,10 @@ const EPOCH_SERIAL: i64 = 25_569;
 /// 1900-03-01. Spreadsheets disagree on earlier days, because Excel has a 1900-02-29.
 const SERIAL_MIN: f64 = 61.0;
 
-/// A moment whose every part has its full number of digits.
-const WIDEST: DateTime = DateTime::constant(2026, 11, 22, 13, 44, 55, 0);
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DateFormat {
-    /// For `strptime`. It has a width if it consists of digits without separators.
-    Pattern { pattern: String, width: Option<usize> },
+    /// For `strptime`.
+    Pattern(Pattern),
     /// A spreadsheet's days. With `has_time`, whole days are also written with a time, as the rest of their column is.
     Serial { has_time: bool },
     /// A count of one of the [`UNITS`], which is written in the form that a field of this kind accepts.
@@ -42,18 +43,27 @@ pub(crate) enum DateFormat {
 }
 
 impl DateFormat {
-    pub(crate) fn new(name: &str) -> DateFormat {
+    /// The error says how to correct the format.
+    pub(crate) fn new(name: &str) -> Result<DateFormat, String> {
         if name == "excel" {
-            return DateFormat::Serial { has_time: false };
+            return Ok(DateFormat::Serial { has_time: false });
         }
         if let Some(unit) = UNITS.iter().position(|(unit, ..)| name.strip_prefix("epoch-") == Some(*unit)) {
-            return DateFormat::Epoch { unit, kind: TimeKind::Timestamp };
+            return Ok(DateFormat::Epoch { unit, kind: TimeKind::Timestamp });
+        }
+        if name.contains('%') {
+            return Pattern::new(name).map(DateFormat::Pattern);
         }
 
-        // A fraction of a second has any number of digits.
-        let sample = strtime::format(name, WIDEST).ok().filter(|_| !name.contains(['f', 'N']));
-        let width = sample.filter(|sample| is_digits(sample)).map(|sample| sample.len());
-        DateFormat::Pattern { pattern: name.to_owned(), width }
+        Err(match with_directives(name) {
+            Some(format) => {
+                format!("the format is not in the notation of strptime, which writes it as {format}")
+            }
+            None => format!(
+                "unknown date format: use a strptime format such as %d.%m.%Y, or one of excel, epoch-{}",
+                UNITS.map(|(unit, ..)| unit).join(", epoch-")
+            ),
+        })
     }
 
     /// The same format, for a column that fills a field of this kind.
@@ -67,7 +77,7 @@ impl DateFormat {
     /// A date, a time of day, a local time or an instant. `None` if the text does not have this format.
     pub(crate) fn convert(&self, text: &str) -> Option<String> {
         match self {
-            DateFormat::Pattern { pattern, width } => from_pattern(text, pattern, *width),
+            DateFormat::Pattern(pattern) => pattern.convert(text),
             DateFormat::Serial { has_time } => from_serial(text, *has_time),
             DateFormat::Epoch { unit, kind } => from_count(text, UNITS[*unit].2, *kind),
         }
@@ -77,7 +87,7 @@ impl DateFormat {
 impl fmt::Display for DateFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DateFormat::Pattern { pattern, .. } => f.write_str(pattern),
+            DateFormat::Pattern(pattern) => f.write_str(&pattern.text),
             DateFormat::Serial { .. } => f.write_str("excel"),
             DateFormat::Epoch { unit, .. } => write!(f, "epoch-{}", UNITS[*unit].0),
         }
@@ -86,38 +96,6 @@ impl fmt::Display for DateFormat {
 
 pub(crate) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-fn from_pattern(text: &str, pattern: &str, width: Option<usize>) -> Option<String> {
-    let parsed = match width {
-        // Spreadsheets drop leading zeros, and `strptime` would read the 130 that remains of 0130 as 13:00.
-        Some(width) if is_digits(text) && text.len() < width => {
-            let has_lost_zeros = !pattern.starts_with("%Y") && (text == "0" || !text.starts_with('0'));
-            if !has_lost_zeros {
-                return None;
-            }
-            strtime::parse(pattern, format!("{text:0>width$}")).ok()?
-        }
-        _ => strtime::parse(pattern, text).ok()?,
-    };
-
-    // `%Y` also accepts `26`, as the year 26.
-    if parsed.year().is_some_and(|year| year < 100 && !text.contains(&format!("{year:04}"))) {
-        return None;
-    }
-
-    let has_date = parsed.year().is_some()
-        || parsed.iso_week_year().is_some()
-        || parsed.month().is_some()
-        || parsed.day().is_some()
-        || parsed.day_of_year().is_some();
-    Some(match (parsed.offset(), parsed.timestamp(), parsed.hour()) {
-        (Some(offset), ..) => parsed.to_timestamp().ok()?.display_with_offset(offset).to_string(),
-        (None, Some(timestamp), _) => timestamp.to_string(),
-        (None, None, Some(_)) if has_date => parsed.to_datetime().ok()?.to_string(),
-        (None, None, Some(_)) => parsed.to_time().ok()?.to_string(),
-        (None, None, None) => parsed.to_date().ok()?.to_string(),
-    })
 }
 
 fn from_serial(text: &str, has_time: bool) -> Option<String> {

@@ -19,6 +19,7 @@ mod tests;
 use std::fs::File;
 use std::sync::atomic::AtomicU64;
 
+pub use date::with_directives;
 pub use error::{Error, Problem, shell_word};
 pub use options::{
     Charset, Declaration, Delimiter, LineRange, Mark, Options, Quotes, Rename, TimeField, TimeKind, Totals,

@@ -215,7 +215,7 @@ pub(crate) enum Declared {
 }
 
 impl FromStr for Declaration {
-    type Err = &'static str;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const USAGE: &str = "use NAME=text, NAME=number or NAME=date:FORMAT, such as Day=date:%d.%m.%Y, Day=date:excel or Time=date:epoch-seconds";
@@ -223,7 +223,7 @@ impl FromStr for Declaration {
         let declared = match kind {
             "text" | "string" => Declared::Text,
             "number" => Declared::Number,
-            _ => Declared::Date(DateFormat::new(kind.strip_prefix("date:").ok_or(USAGE)?)),
+            _ => Declared::Date(DateFormat::new(kind.strip_prefix("date:").ok_or(USAGE)?)?),
         };
         Ok(Declaration { name: name.to_owned(), declared })
     }

@@ -1,6 +1,7 @@
 //! The command line as a process: its output and its exit codes, with a real broker.
 
 mod atomic;
+mod date_formats;
 mod defaults;
 mod dev;
 mod exports;

@@ -281,7 +281,8 @@ fn guess(kind: TimeKind, text: &str) -> Option<(&'static str, String)> {
 /// The first format that gives a time of day or a date in the [`YEARS`], and its result.
 fn first_match(formats: &[&'static str], text: &str, kind: TimeKind) -> Option<(&'static str, String)> {
     for name in formats {
-        let Some(moment) = DateFormat::new(name).for_field(kind).convert(text) else { continue };
+        let format = DateFormat::new(name).expect("invariant: the guessed formats are valid");
+        let Some(moment) = format.for_field(kind).convert(text) else { continue };
         let year = moment.split('-').next().and_then(|year| year.parse::<i128>().ok());
         if year.is_none_or(|year| YEARS.contains(&year)) {
             return Some((*name, moment));

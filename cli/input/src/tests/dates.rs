@@ -127,11 +127,16 @@ fn a_declared_format_converts_a_whole_column_or_rejects_it() {
         ("%H%M", "0 5", Some("{'t':'00:00:00'}{'t':'00:05:00'}")),
         ("%H%M%S", "0830", None),
         ("%I:%M%p", "8:30PM", Some("{'t':'20:30:00'}")),
-        ("%m/%d-%H", "03/01-08", None),
     ] {
         let output = load(MILLIS, values, &format!("--column t=date:{format}"));
         assert_eq!(output.ok().map(|output| output.text()).as_deref(), expected, "{format} {values}");
     }
+}
+
+#[test]
+fn an_incomplete_format_is_rejected_without_a_value() {
+    let error = "t=date:%m/%d-%H".parse::<crate::Declaration>().unwrap_err();
+    assert!(error.contains("incomplete"), "{error}");
 }
 
 #[test]
