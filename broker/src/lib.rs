@@ -13,6 +13,7 @@ pub mod limits;
 pub mod server;
 
 pub use caudal_broker_api as api;
+pub use caudal_broker_api_queues as queues;
 pub use caudal_broker_base::{ids, nearest, refusal, rights, trusted_time};
 pub use caudal_broker_config as config;
 pub use caudal_broker_grpc as grpc;

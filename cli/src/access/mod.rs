@@ -7,8 +7,7 @@ use clap::Subcommand;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use rights::Rights;
-pub(crate) use rights::command;
+pub(crate) use rights::{Rights, command, effect, written};
 
 use crate::cluster::outdated::confirm_revocation;
 use crate::context::Context;
@@ -73,7 +72,7 @@ pub(crate) struct RuleDocument {
 
 impl From<Rule> for RuleDocument {
     fn from(rule: Rule) -> Self {
-        let effect = rights::effect(&rule);
+        let effect = effect(&rule);
         let Rule { user, operation, resource, name, prefixed, host, .. } = rule;
         RuleDocument {
             user,
@@ -151,22 +150,15 @@ fn show(context: &Context, rules: Vec<Rule>, mut document: Value) -> Result<(), 
     for rule in &rules {
         let host = rule.host.as_deref().unwrap_or("*");
         table.row(
-            [
-                &rule.user,
-                rights::effect(rule),
-                rule.operation.name(),
-                rule.resource.name(),
-                &name(rule),
-                host,
-            ]
-            .map(str::to_owned),
+            [&rule.user, effect(rule), rule.operation.name(), rule.resource.name(), &name(rule), host]
+                .map(str::to_owned),
         );
     }
     context.print_table(&table)
 }
 
 fn name(rule: &Rule) -> String {
-    if rule.resource == Resource::Cluster { "-".to_owned() } else { rights::written(rule) }
+    if rule.resource == Resource::Cluster { "-".to_owned() } else { written(rule) }
 }
 
 async fn explain(context: &Context, wanted: Vec<Rule>) -> Result<(), Failure> {

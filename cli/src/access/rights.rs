@@ -8,34 +8,34 @@ use crate::escape::shell_word;
 use crate::failure::Failure;
 
 /// Which user does what with which things.
-#[derive(Debug, clap::Args)]
-pub(super) struct Rights {
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Rights {
     /// The user name, or '*' for all users
-    user: String,
+    pub(crate) user: String,
     /// Comma-separated list of produce, consume, read, write, create, delete, alter, describe,
     /// describe-configs, alter-configs or all
     #[arg(value_name = "OPERATION")]
-    rights: String,
+    pub(crate) rights: String,
     /// A topic name, 'PREFIX*' or '*'
     #[arg(value_name = "TOPIC", value_delimiter = ',')]
-    topics: Vec<String>,
+    pub(crate) topics: Vec<String>,
     /// A consumer group name, 'PREFIX*' or '*'
     #[arg(short, long, value_name = "GROUP")]
-    group: Vec<String>,
+    pub(crate) group: Vec<String>,
     /// A transactional ID, 'PREFIX*' or '*'
     #[arg(long, value_name = "ID")]
-    transactional_id: Vec<String>,
+    pub(crate) transactional_id: Vec<String>,
     /// The cluster: describe covers metrics, users and ACLs; alter covers brokers, users and ACLs
     #[arg(long)]
-    cluster: bool,
+    pub(crate) cluster: bool,
     /// Apply only to clients that connect from this IP address
     #[arg(long, value_name = "IP")]
-    host: Option<IpAddr>,
+    pub(crate) host: Option<IpAddr>,
 }
 
 impl Rights {
     /// One rule for each right and each thing that it applies to.
-    pub(super) fn rules(&self, deny: bool) -> Result<Vec<Rule>, Failure> {
+    pub(crate) fn rules(&self, deny: bool) -> Result<Vec<Rule>, Failure> {
         let cluster = Vec::from_iter(self.cluster.then(String::new));
         let things = [
             (Resource::Topic, &self.topics),
@@ -126,14 +126,14 @@ fn pattern(mut rule: Rule) -> Result<Rule, Failure> {
 }
 
 /// The name of a rule as it is typed.
-pub(super) fn written(rule: &Rule) -> String {
+pub(crate) fn written(rule: &Rule) -> String {
     match (rule.name.as_str(), rule.prefixed) {
         ("*", false) => "*".to_owned(),
         (name, prefixed) => name.replace('\\', "\\\\").replace('*', "\\*") + if prefixed { "*" } else { "" },
     }
 }
 
-pub(super) fn effect(rule: &Rule) -> &'static str {
+pub(crate) fn effect(rule: &Rule) -> &'static str {
     if rule.deny { "deny" } else { "allow" }
 }
 

@@ -54,7 +54,7 @@ pub(crate) struct Args {
     /// Create a topic; can be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", value_delimiter = ',')]
     topics: Vec<TopicFlag>,
-    /// Create the topics of a file for `caudal topic apply`, with no more replicas than there are brokers
+    /// Create the topics and queues of a file for `caudal topic apply`, with no more replicas than there are brokers
     #[arg(long, value_name = "FILE")]
     topic_file: Option<PathBuf>,
     /// Give a setting to a topic of --topic, --topic-file or --queue; can be repeated

@@ -1,38 +1,49 @@
 //! `caudal topic apply`.
 
+mod acls;
 mod execute;
 mod plan;
+mod queues;
+mod report;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use caudal_client::{Admin, Error, ErrorKind};
-use caudal_display::units::with_unit;
-use serde::Serialize;
 
+use self::acls::AclPlan;
 use self::plan::TopicPlan;
-use super::file::TopicFile;
+use self::queues::QueuePlan;
+use self::report::{Item, Kind, StepErrors};
+use super::file::{Errors, TopicFile};
 use super::guard::{self, Warnings};
-use crate::cluster::outdated::warn_of_outdated_nodes;
-use crate::context::{Context, print, tell};
-use crate::counted::counted;
-use crate::failure::{Code, Failure, code_of, one_line};
-use crate::table::Table;
-use crate::tally::ErrorDocument;
+use crate::cluster::outdated::{confirm_revocation, warn_of_outdated_nodes};
+use crate::context::{Context, print};
+use crate::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
   caudal topic apply topics.toml
   caudal topic apply topics.toml --check
 
-A file has one table for each topic:
+A file has one table for each topic, queue or group of ACLs:
   [[topic]]
   name = \"orders\"
   partitions = 6
-  retention.ms = \"30d\"";
+  retention.ms = \"30d\"
 
-/// Create and change topics so that they match a TOML file
+  [[queue]]
+  name = \"billing\"
+  topics = [\"orders\"]
+  max-attempts = 10
+
+  [[acl]]
+  user = \"shop\"
+  allow = [\"produce\"]
+  topics = [\"orders\"]";
+
+/// Create and change topics, queues and ACLs so that they match a TOML file
 ///
-/// A setting that the file omits is reset to its default. No topic is deleted, and topics that the file omits are not changed.
+/// A setting that the file omits is reset to its default, and a user that it names keeps only the declared ACLs. No topic or queue is
+/// deleted. Topics, queues and users that the file omits are not changed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -42,202 +53,176 @@ pub(crate) struct Args {
     /// Show the plan without applying it
     #[arg(long)]
     dry_run: bool,
-    /// As --dry-run, but exit with 1 if any topic differs from the file
+    /// As --dry-run, but exit with 1 if anything differs from the file
     #[arg(long, conflicts_with = "yes")]
     check: bool,
-    /// Do not ask for confirmation of steps that delete records, move keys or weaken validation
+    /// Do not ask for confirmation of steps that delete records, move keys, weaken validation, give up jobs or remove ACLs
     #[arg(long)]
     yes: bool,
 }
 
-#[derive(Serialize)]
-struct Document {
-    dry_run: bool,
-    topics: Vec<TopicDocument>,
-}
-
-#[derive(Serialize)]
-struct TopicDocument {
-    name: String,
-    action: &'static str,
-    steps: Vec<Step>,
-    warnings: Vec<String>,
-    error: Option<ErrorDocument>,
-}
-
-#[derive(Serialize)]
-struct Step {
-    action: &'static str,
-    key: String,
-    before: Option<String>,
-    after: String,
+/// The valid steps that make the cluster match a file.
+struct Plan<'a> {
+    file: &'a TopicFile,
+    topics: Vec<TopicPlan<'a>>,
+    queues: Vec<QueuePlan<'a>>,
+    acls: Vec<AclPlan>,
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let file = TopicFile::read(&args.file)?;
     let admin = context.connect().await?.admin();
-    let plans = plan::create(&admin, &file).await?;
-    let differing = plans.iter().filter(|plan| plan.differs()).count();
+    let plan = Plan::create(&admin, &file).await?;
     let dry_run = args.dry_run || args.check;
 
+    let mut items = plan.items();
     if !context.json {
-        print_plan(context, &plans)?;
+        report::print_plan(context, &items)?;
     }
-    let mut warnings = judge(&admin, &plans).await;
-    let asks = !dry_run && !args.yes && !warnings.is_empty();
-    if asks || !context.quiet {
-        warnings.print();
-    }
-    if asks {
-        let names: Vec<&str> = file.topics.iter().map(|topic| topic.name.as_str()).collect();
-        guard::ask(&admin, &names, "apply this plan despite these warnings").await?;
-    }
+    review(context, &admin, &plan, &mut items, !dry_run && !args.yes).await?;
 
-    let mut errors = BTreeMap::new();
-    if !dry_run && differing > 0 {
-        errors = execute::run(&admin, &plans).await;
-        forget_done_by_others(&admin, &file, &mut errors).await;
-        if errors.len() < differing {
-            warn_of_outdated_nodes(&admin).await;
-        }
+    let errors = if dry_run { StepErrors::new() } else { plan.execute(&admin).await };
+    let done = items.iter().filter(|item| !dry_run && item.differs() && !errors.contains_key(&item.id()));
+    let applied = report::count(done);
+    let mut confirmed = Ok(());
+    if !dry_run && errors.is_empty() && plan.acls.iter().any(AclPlan::revokes) {
+        confirmed = confirm_revocation(&admin).await;
+    } else if applied.is_some() {
+        warn_of_outdated_nodes(&admin).await;
     }
 
     if context.json {
-        let topics = plans.iter().map(|plan| document(plan, &mut warnings, &errors)).collect();
-        context.print_json(&Document { dry_run, topics })?;
-    } else if !dry_run && errors.len() < differing {
-        print(format!("applied the plan to {}\n", topics(differing - errors.len())).as_bytes())?;
+        report::print_json(context, &mut items, &errors, dry_run)?;
+    } else if let Some(applied) = applied {
+        print(format!("applied the plan to {applied}\n").as_bytes())?;
     }
-    if args.check && differing > 0 {
-        return Err(Failure::refused(format!("the cluster differs from the file in {}", topics(differing))));
+    if let Some(differing) = report::count(items.iter().filter(|item| args.check && item.differs())) {
+        return Err(Failure::refused(format!("the cluster differs from the file in {differing}")));
     }
-    finish(&errors, differing)
+    report::finish(&items, &errors).and(confirmed)
 }
 
-/// A step is rejected if a concurrent run has just taken it. That is no error if the topic now matches the file.
-async fn forget_done_by_others(admin: &Admin, file: &TopicFile, errors: &mut BTreeMap<String, Error>) {
-    let is_conflict = |error: &Error| matches!(error.kind(), ErrorKind::Exists | ErrorKind::Invalid);
-    if !errors.values().any(is_conflict) {
-        return;
-    }
-    for plan in plan::create(admin, file).await.unwrap_or_default() {
-        if !plan.differs() && errors.get(&plan.declared.name).is_some_and(is_conflict) {
-            errors.remove(&plan.declared.name);
-        }
-    }
-}
-
-async fn judge(admin: &Admin, plans: &[TopicPlan<'_>]) -> Warnings {
-    let planned = plans.iter().filter(|plan| plan.current.is_some()).map(|plan| guard::Planned {
+/// Completes the warnings of the items and prints them. If `may_ask`, a step that destroys something needs confirmation.
+async fn review(
+    context: &Context,
+    admin: &Admin,
+    plan: &Plan<'_>,
+    items: &mut [Item],
+    may_ask: bool,
+) -> Result<(), Failure> {
+    let planned = plan.topics.iter().filter(|plan| plan.current.is_some()).map(|plan| guard::Planned {
         name: &plan.declared.name,
         topic: plan.current.as_ref(),
         changes: &plan.changes,
         omitted: plan.alteration().unset,
         adds_partitions: plan.grows_from().is_some(),
     });
-    guard::judge(admin, planned.collect()).await
-}
+    let mut of_topics = guard::judge(admin, planned.collect()).await;
+    let asks = may_ask && (!of_topics.is_empty() || items.iter().any(|item| !item.warnings.is_empty()));
+    warn_of_single_replicas(admin, &plan.topics, &mut of_topics).await;
 
-fn steps(plan: &TopicPlan<'_>) -> Vec<Step> {
-    let mut steps = Vec::new();
-    if plan.current.is_none() {
-        let mut values = vec![
-            ("partitions".to_owned(), plan.partitions.to_string()),
-            ("replicas".to_owned(), plan.replicas.to_string()),
-        ];
-        values.extend(plan.declared.new_topic().configs);
-        for (key, after) in values {
-            steps.push(Step { action: "create", key, before: None, after });
+    let mut all = Warnings::default();
+    for item in items {
+        if item.kind == Kind::Topic {
+            item.warnings = of_topics.take(&item.name);
         }
+        all.add(&item.name, item.warnings.clone());
     }
-    for change in &plan.changes {
-        steps.push(Step {
-            action: if plan.declared.settings.contains_key(&change.key) { "set" } else { "unset" },
-            key: change.key.clone(),
-            before: Some(change.before.clone()),
-            after: change.after.clone(),
-        });
+    if asks || !context.quiet {
+        all.print();
     }
-    if let Some(from) = plan.grows_from() {
-        steps.push(Step {
-            action: "add-partitions",
-            key: "partitions".to_owned(),
-            before: Some(from.to_string()),
-            after: plan.partitions.to_string(),
-        });
+
+    if asks {
+        let names: Vec<&str> = plan.file.topics.iter().map(|topic| topic.name.as_str()).collect();
+        guard::ask(admin, &names, "apply this plan despite these warnings").await?;
     }
-    steps
+    Ok(())
 }
 
-fn action(plan: &TopicPlan<'_>) -> &'static str {
-    match plan.current {
-        None => "create",
-        Some(_) if plan.differs() => "change",
-        Some(_) => "none",
+/// A file that was written for a single broker can carry its replication factor into production.
+async fn warn_of_single_replicas(admin: &Admin, plans: &[TopicPlan<'_>], warnings: &mut Warnings) {
+    let is_single = |plan: &&TopicPlan<'_>| {
+        plan.current.is_none() && plan.declared.replicas.is_some() && plan.replicas == 1
+    };
+    let names: Vec<&str> = plans.iter().filter(is_single).map(|plan| plan.declared.name.as_str()).collect();
+    if names.is_empty() || !admin.describe_cluster().await.is_ok_and(|cluster| cluster.nodes.len() >= 3) {
+        return;
     }
-}
 
-fn document(
-    plan: &TopicPlan<'_>,
-    warnings: &mut Warnings,
-    errors: &BTreeMap<String, Error>,
-) -> TopicDocument {
-    let name = &plan.declared.name;
-    TopicDocument {
-        name: name.clone(),
-        action: action(plan),
-        steps: steps(plan),
-        warnings: warnings.take(name),
-        error: errors.get(name).map(ErrorDocument::new),
+    for name in names {
+        let warning = format!(
+            "topic {name} gets one replica, so it is lost with its broker's disk: remove replicas = 1 to get three"
+        );
+        warnings.add(name, [warning]);
     }
 }
 
-fn print_plan(context: &Context, plans: &[TopicPlan<'_>]) -> Result<(), Failure> {
-    if plans.iter().any(TopicPlan::differs) {
-        let mut table = Table::new(&["topic", "action", "key", "before", "after"]);
-        for plan in plans {
-            for Step { action, key, before, after } in steps(plan) {
-                let shown =
-                    |value: &str| if value.is_empty() { "-".to_owned() } else { with_unit(&key, value) };
-                let before = shown(&before.unwrap_or_default());
-                let after = shown(&after);
-                table.row([plan.declared.name.clone(), action.to_owned(), key, before, after]);
+impl<'a> Plan<'a> {
+    /// Fails with all errors if any step is invalid.
+    async fn create(admin: &Admin, file: &'a TopicFile) -> Result<Plan<'a>, Failure> {
+        let all = admin.list_topics(true).await?;
+        let annotations = admin.topic_annotations().await?;
+        let existing = all.iter().map(|topic| topic.name.as_str()).collect();
+
+        let mut errors = Errors::new(file);
+        let topics = plan::create(admin, file, &all, &annotations, &mut errors).await?;
+        let queues = queues::plan(admin, file, &existing, &annotations, &mut errors).await;
+        let acls = acls::plan(admin, file, &mut errors).await;
+        errors.finish()?;
+        Ok(Plan { file, topics, queues, acls })
+    }
+
+    fn items(&self) -> Vec<Item> {
+        let topics = self.topics.iter().map(TopicPlan::item);
+        topics
+            .chain(self.queues.iter().map(QueuePlan::item))
+            .chain(self.acls.iter().map(AclPlan::item))
+            .collect()
+    }
+
+    /// Queues need their topics, and the ACLs come last because they can revoke the caller's own permissions. An error stops
+    /// all later queues and the ACLs, which then fail with it.
+    async fn execute(&self, admin: &Admin) -> StepErrors {
+        let failed = execute::run(admin, &self.topics).await;
+        let mut errors: StepErrors =
+            failed.into_iter().map(|(name, error)| ((Kind::Topic, name), error)).collect();
+        self.forget_done_by_others(admin, &mut errors).await;
+
+        for plan in &self.queues {
+            let item = plan.item();
+            if !item.differs() {
+                continue;
+            }
+            if let Some(error) = errors.values().next().cloned() {
+                errors.insert(item.id(), error);
+            } else if let Err(error) = plan.execute(admin).await {
+                errors.insert(item.id(), error);
+                self.forget_done_by_others(admin, &mut errors).await;
             }
         }
-        context.print_table(&table)?;
+
+        let error = match errors.values().next() {
+            Some(error) => Some(error.clone()),
+            None => acls::execute(admin, &self.acls).await.err(),
+        };
+        for item in self.acls.iter().map(AclPlan::item).filter(Item::differs) {
+            errors.extend(error.clone().map(|error| (item.id(), error)));
+        }
+        errors
     }
 
-    let count = |wanted: &str| plans.iter().filter(|plan| action(plan) == wanted).count();
-    let summary = format!(
-        "plan: {} to create, {} to change, {} unchanged\n",
-        count("create"),
-        count("change"),
-        count("none")
-    );
-    print(summary.as_bytes())
-}
+    /// A step is rejected if a concurrent run has just taken it. That is no error if its item now matches the file.
+    async fn forget_done_by_others(&self, admin: &Admin, errors: &mut StepErrors) {
+        let is_conflict = |error: &Error| matches!(error.kind(), ErrorKind::Exists | ErrorKind::Invalid);
+        if !errors.values().any(is_conflict) {
+            return;
+        }
 
-/// Prints each error once, with the topics that it has stopped.
-fn finish(errors: &BTreeMap<String, Error>, differing: usize) -> Result<(), Failure> {
-    let Some(first) = errors.values().next() else { return Ok(()) };
-    let mut by_message: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (name, error) in errors {
-        by_message.entry(one_line(&error.to_string())).or_default().push(name);
+        let items = Plan::create(admin, self.file).await.map(|plan| plan.items()).unwrap_or_default();
+        for item in items {
+            if !item.differs() && errors.get(&item.id()).is_some_and(is_conflict) {
+                errors.remove(&item.id());
+            }
+        }
     }
-    for (message, names) in by_message {
-        let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
-        tell(&format!("error: topic {}{others}: {message}", names[0]));
-    }
-
-    let code = if errors.len() < differing { Code::Partly } else { code_of(first) };
-    let message = format!(
-        "{} of {} may still differ from the file: run the command again",
-        errors.len(),
-        topics(differing)
-    );
-    Err(Failure::new(code, message))
-}
-
-fn topics(count: usize) -> String {
-    counted(count as u64, "topic")
 }

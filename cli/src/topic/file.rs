@@ -1,6 +1,9 @@
-//! The TOML file that declares topics, for `caudal topic apply`, `caudal topic export` and `caudal dev`.
+//! The TOML file that declares topics, queues and ACLs, for `caudal topic apply`, `caudal topic export` and `caudal dev`.
 
+mod acl;
+mod entry;
 mod parse;
+pub(super) mod queue;
 #[cfg(test)]
 mod tests;
 pub(super) mod write;
@@ -10,16 +13,21 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use caudal_client::administration::access::Rule;
 use caudal_client::administration::storage::IMPORT_SOURCE;
 use caudal_client::administration::topics::{NewTopic, TopicDescription, TopicSummary};
 use caudal_client::{Admin, Error};
 use caudal_display::topic_change::waiting_queue;
 use caudal_proto::delay::waiting_topic;
+use caudal_proto::queue::redriven_topic;
 use caudal_proto::timer::{due_topic, queue_of_timer, timer_name};
 
+use self::queue::DeclaredQueue;
 use crate::context::tell;
 use crate::counted::counted;
 use crate::failure::{Failure, one_line};
+use crate::values::AUDIT_TOPIC;
+use crate::values::queues::INTERNAL_TO;
 
 /// Far more than [`TOPICS_MAX`] topics need.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -38,6 +46,9 @@ const MANAGED_SETTINGS: [&str; 5] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
 ];
+
+/// The annotations of each topic that has any.
+pub(super) type Annotations = BTreeMap<String, BTreeMap<String, String>>;
 
 /// A value, and the line that declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,11 +94,21 @@ impl Declared {
     }
 }
 
+#[derive(Debug, Default)]
+struct Declarations {
+    topics: Vec<Declared>,
+    queues: Vec<DeclaredQueue>,
+    acls: Vec<Located<Rule>>,
+}
+
 /// A file without errors of form. The brokers validate its names and settings.
 pub(crate) struct TopicFile {
     /// The name for messages.
     source: String,
     pub(crate) topics: Vec<Declared>,
+    pub(crate) queues: Vec<DeclaredQueue>,
+    /// With the line of their user.
+    pub(super) acls: Vec<Located<Rule>>,
 }
 
 impl TopicFile {
@@ -110,8 +131,8 @@ impl TopicFile {
         let text = caudal_text::decode(&bytes).map_err(|line| {
             Failure::refused(format!("{source}:{line}: the text is not valid UTF-8: save the file as UTF-8"))
         })?;
-        match parse::topics(&text) {
-            Ok(topics) => Ok(TopicFile { source, topics }),
+        match parse::declarations(&text) {
+            Ok(Declarations { topics, queues, acls }) => Ok(TopicFile { source, topics, queues, acls }),
             Err(errors) => {
                 let failure = |error: Located<String>| {
                     Failure::refused(format!("{source}:{}: {}", error.line, error.value))
@@ -121,14 +142,48 @@ impl TopicFile {
         }
     }
 
-    /// The beginning of a message about a topic.
-    pub(crate) fn place(&self, topic: &Declared, line: usize) -> String {
-        format!("{}:{line}: topic {}", self.source, topic.name)
+    /// The beginning of a message about a subject such as `topic orders`.
+    pub(crate) fn place(&self, line: usize, subject: &str) -> String {
+        format!("{}:{line}: {subject}", self.source)
+    }
+}
+
+/// Everything that the cluster finds wrong with a file.
+pub(super) struct Errors<'a> {
+    file: &'a TopicFile,
+    found: Vec<(usize, Failure)>,
+}
+
+impl Errors<'_> {
+    pub(super) fn new(file: &TopicFile) -> Errors<'_> {
+        Errors { file, found: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, line: usize, subject: &str, failure: Failure) {
+        self.found.push((line, failure.about(self.file.place(line, subject))));
+    }
+
+    pub(super) fn add_of_topic(&mut self, topic: &Declared, line: usize, failure: Failure) {
+        self.add(line, &format!("topic {}", topic.name), failure);
+    }
+
+    pub(super) fn add_rejection(&mut self, topic: &Declared, error: Error) {
+        self.add_of_topic(topic, topic.line_of(&error), error.into());
+    }
+
+    /// Fails with all errors, by line.
+    pub(super) fn finish(mut self) -> Result<(), Failure> {
+        if self.found.is_empty() {
+            return Ok(());
+        }
+
+        self.found.sort_by_key(|(line, _)| *line);
+        Err(reject(self.found.into_iter().map(|(_, failure)| failure).collect()))
     }
 }
 
 /// Prints the errors of a file, and returns one failure for them.
-pub(super) fn reject(mut errors: Vec<Failure>) -> Failure {
+fn reject(mut errors: Vec<Failure>) -> Failure {
     assert!(!errors.is_empty(), "a rejected file has an error");
     if errors.len() == 1 {
         return errors.swap_remove(0);
@@ -148,9 +203,14 @@ pub(super) fn is_managed_setting(key: &str) -> bool {
 }
 
 /// The feature that owns a topic, if any does. `all` is the cluster's list of topics, which is sorted by name.
-pub(super) fn owner(topic: &TopicSummary, all: &[TopicSummary]) -> Option<String> {
-    if topic.internal {
+pub(super) fn owner(topic: &TopicSummary, all: &[TopicSummary], annotations: &Annotations) -> Option<String> {
+    if topic.internal || topic.name == AUDIT_TOPIC {
         return Some("the brokers".to_owned());
+    }
+
+    let creator = annotations.get(&topic.name).and_then(|annotations| annotations.get(INTERNAL_TO));
+    if let Some(queue) = creator.filter(|queue| topic.name == redriven_topic(queue)) {
+        return Some(format!("queue {queue}"));
     }
 
     // A queue with delays has a topic for its due jobs, besides the waiting topic of its timer.

@@ -9,9 +9,12 @@ mod rate;
 
 pub(crate) use address::with_port;
 pub(crate) use caudal_broker::api::access::SubjectName;
-#[cfg(test)]
 pub(crate) use caudal_broker::api::topics::TOPIC_KEYS;
 pub(crate) use caudal_broker::config::{UserRules, not_toml, read_text};
+pub(crate) use caudal_broker::nearest::nearest;
+pub(crate) use caudal_broker::queues;
+pub(crate) use caudal_broker::refusal::Refusal;
+pub(crate) use caudal_broker::state::AUDIT_TOPIC;
 pub(crate) use caudal_display::duration::show_duration;
 pub(crate) use caudal_display::pair::{Pair, config_pair};
 pub(crate) use caudal_display::size::show_size;

@@ -2,6 +2,8 @@
 
 mod atomic;
 mod date_formats;
+mod declared_acls;
+mod declared_queues;
 mod defaults;
 mod dev;
 mod exports;
@@ -11,6 +13,7 @@ mod load;
 mod records;
 mod serve;
 mod signals;
+mod suggestions;
 mod topic_files;
 mod topic_guards;
 mod topics;

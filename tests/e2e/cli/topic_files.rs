@@ -146,3 +146,12 @@ fn dev_creates_the_topics_of_a_file_for_three_brokers() {
         .unwrap();
     assert!(cli.fails("dev --topic-file topics.toml -- true", 125).contains("topics.toml:5: topic orders"));
 }
+
+#[test]
+fn a_single_replica_in_a_cluster_gets_a_warning() {
+    let cluster = Fixture::new().cluster(3);
+    let file = "topic = [{ name = 'payments', replicas = 1 }, { name = 'orders' }]";
+    let applied = cluster.input(file).run("topic apply -");
+    assert!(applied.code == 0 && applied.stderr.contains("topic payments gets one replica"), "{applied:?}");
+    assert!(!applied.stderr.contains("orders"), "{applied:?}");
+}

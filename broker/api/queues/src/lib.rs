@@ -43,13 +43,14 @@ mod unmatched_filter;
 
 use std::collections::BTreeMap;
 
-use caudal_broker_queues::Definition;
-pub use caudal_broker_queues::Selection;
 pub use caudal_broker_queues::settings::{PUBSUB_SNAPSHOT_SUFFIX, keys};
+pub use caudal_broker_queues::{Definition, Selection, Topic};
 use caudal_proto::v1;
 
 pub use self::context::QueueContext;
 pub use self::dead_letters::headers;
+pub use self::lifecycle::INTERNAL_TO;
+pub use self::limits::{DELAYS_ATTEMPTS, DELAYS_BACKOFF_MAX_MS, DELAYS_BACKOFF_MIN_MS};
 pub use self::owner::PUSH_ENDPOINT;
 pub use self::receive::Received;
 pub use self::redrive::{DeadLetterTopic, RedriveRequest};

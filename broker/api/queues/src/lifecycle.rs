@@ -19,7 +19,7 @@ use crate::positions::END;
 use crate::{QueueContext, setting};
 
 /// The annotation of a topic that was created for the queue that it names. No other topic is deleted with a queue.
-pub(crate) const INTERNAL_TO: &str = "caudal.queue";
+pub const INTERNAL_TO: &str = "caudal.queue";
 
 /// The topics in which a queue keeps delayed records, each with the queue that reads it.
 fn internal_topics(queue: &v1::Queue) -> Vec<(String, String)> {

@@ -164,9 +164,9 @@ pub(crate) const TRIM_INTERVAL_MS: i64 = 6 * 3_600_000;
 pub(crate) const TRIM_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The retries of a new queue with delays: the backoff doubles from 10 s to an hour, so that 15 attempts span over six hours.
-pub(super) const DELAYS_ATTEMPTS: u32 = 15;
-pub(super) const DELAYS_BACKOFF_MIN_MS: u32 = 10_000;
-pub(super) const DELAYS_BACKOFF_MAX_MS: u32 = 3_600_000;
+pub const DELAYS_ATTEMPTS: u32 = 15;
+pub const DELAYS_BACKOFF_MIN_MS: u32 = 10_000;
+pub const DELAYS_BACKOFF_MAX_MS: u32 = 3_600_000;
 
 /// How long a share consumer's subscription counts after its heartbeat, in ms; several of its intervals.
 pub(super) const SUBSCRIPTION_MS: u64 = 20_000;

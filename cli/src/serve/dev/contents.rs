@@ -133,9 +133,21 @@ impl Topics {
             let Err(error) = result else { continue };
             let place = self.file.as_ref().and_then(|file| {
                 let declared = file.topics.iter().find(|declared| declared.name == name)?;
-                Some(file.place(declared, declared.line_of(&error)))
+                Some(file.place(declared.line_of(&error), &format!("topic {name}")))
             });
             return Err(Failure::from(error).about(place.unwrap_or_else(|| format!("topic {name}"))));
+        }
+        Ok(())
+    }
+
+    /// Creates the queues of the file, except those that a flag overrides.
+    async fn create_queues(&self, admin: &Admin, flags: &[QueueFlag]) -> Result<(), Failure> {
+        let Some(file) = &self.file else { return Ok(()) };
+        for queue in file.queues.iter().filter(|queue| flags.iter().all(|flag| flag.name != queue.name)) {
+            if let Err(error) = queue.new_queue(admin).create().await {
+                let place = file.place(queue.line_of_error(&error), &format!("queue {}", queue.name));
+                return Err(Failure::from(error).about(place));
+            }
         }
         Ok(())
     }
@@ -166,6 +178,7 @@ pub(super) async fn create(ready: &[Ready], args: &Args, topics: &Topics) -> Res
     let admins: Vec<_> = clients.iter().map(Client::admin).collect();
     schemas::register(&clients[0], &args.schemas).await?;
     topics.create(&admins[0]).await?;
+    topics.create_queues(&admins[0], &args.queues).await?;
     for QueueFlag { name, topic, dead_letter_topic } in &args.queues {
         let queue = admins[0]
             .new_queue(name)

@@ -1,4 +1,4 @@
-//! Carries out a plan. Every step is atomic, so after an interruption the next run plans only the remaining ones.
+//! Carries out the plan for the topics. Every step is atomic, so after an interruption the next run plans only the remaining ones.
 
 use std::collections::BTreeMap;
 

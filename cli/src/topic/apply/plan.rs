@@ -1,4 +1,4 @@
-//! Compares a file of topics with the cluster, and has the brokers validate every step.
+//! Compares the topics of a file with the cluster, and has the brokers validate every step.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,9 @@ use caudal_client::administration::topics::{
 use caudal_client::{Admin, Error};
 use futures_util::{StreamExt, stream};
 
+use super::report::{Item, Kind, Step};
 use crate::failure::Failure;
-use crate::topic::file::{self, Declared, TopicFile};
+use crate::topic::file::{self, Annotations, Declared, Errors, TopicFile};
 use crate::topic::guard::CONCURRENT_TOPICS;
 
 /// What happens to one topic of the file.
@@ -30,8 +31,24 @@ impl TopicPlan<'_> {
         (count < self.partitions).then_some(count)
     }
 
-    pub(super) fn differs(&self) -> bool {
-        self.current.is_none() || !self.changes.is_empty() || self.grows_from().is_some()
+    pub(super) fn item(&self) -> Item {
+        let mut steps = Vec::new();
+        let partitions = self.partitions.to_string();
+        if self.current.is_none() {
+            steps.push(Step::new("create", "partitions", None, &partitions));
+            steps.push(Step::new("create", "replicas", None, &self.replicas.to_string()));
+            for (key, setting) in &self.declared.settings {
+                steps.push(Step::new("create", key, None, &setting.value));
+            }
+        }
+        for ConfigChange { key, before, after, .. } in &self.changes {
+            let action = if self.declared.settings.contains_key(key) { "set" } else { "unset" };
+            steps.push(Step::new(action, key, Some(before), after));
+        }
+        if let Some(from) = self.grows_from() {
+            steps.push(Step::new("add-partitions", "partitions", Some(&from.to_string()), &partitions));
+        }
+        Item::new(Kind::Topic, &self.declared.name, self.current.is_none(), steps)
     }
 
     /// Sets every declared setting, and unsets the topic's other own ones. The brokers report what that changes.
@@ -52,43 +69,28 @@ impl TopicPlan<'_> {
     }
 }
 
-/// Everything that is wrong with a file, by line.
-struct Errors<'a> {
+/// The plan for each topic, in the order of the file. It is complete only if no error is added.
+pub(super) async fn create<'a>(
+    admin: &Admin,
     file: &'a TopicFile,
-    found: Vec<(usize, Failure)>,
-}
-
-impl Errors<'_> {
-    fn add(&mut self, topic: &Declared, line: usize, failure: Failure) {
-        self.found.push((line, failure.about(self.file.place(topic, line))));
-    }
-
-    fn add_rejection(&mut self, topic: &Declared, error: Error) {
-        self.add(topic, topic.line_of(&error), error.into());
-    }
-}
-
-/// The plan for each topic, in the order of the file. It fails with all errors if any step is invalid.
-pub(super) async fn create<'a>(admin: &Admin, file: &'a TopicFile) -> Result<Vec<TopicPlan<'a>>, Failure> {
-    let mut errors = Errors { file, found: Vec::new() };
-    let mut plans = compare(admin, file, &mut errors).await?;
-    validate_creations(admin, &mut plans, &mut errors).await?;
-    validate_alterations(admin, &mut plans, &mut errors).await?;
-    validate_growth(admin, &plans, &mut errors).await;
-
-    if errors.found.is_empty() {
-        return Ok(plans);
-    }
-    errors.found.sort_by_key(|(line, _)| *line);
-    Err(file::reject(errors.found.into_iter().map(|(_, failure)| failure).collect()))
+    all: &[TopicSummary],
+    annotations: &Annotations,
+    errors: &mut Errors<'_>,
+) -> Result<Vec<TopicPlan<'a>>, Failure> {
+    let mut plans = compare(admin, file, all, annotations, errors).await?;
+    validate_creations(admin, &mut plans, errors).await?;
+    validate_alterations(admin, &mut plans, errors).await?;
+    validate_growth(admin, &plans, errors).await;
+    Ok(plans)
 }
 
 async fn compare<'a>(
     admin: &Admin,
     file: &'a TopicFile,
+    all: &[TopicSummary],
+    annotations: &Annotations,
     errors: &mut Errors<'_>,
 ) -> Result<Vec<TopicPlan<'a>>, Failure> {
-    let all = admin.list_topics(true).await?;
     let listed: BTreeMap<&str, &TopicSummary> =
         all.iter().map(|topic| (topic.name.as_str(), topic)).collect();
     let existing: Vec<&TopicSummary> =
@@ -102,7 +104,7 @@ async fn compare<'a>(
             let described = descriptions
                 .next()
                 .unwrap_or_else(|| Err(Failure::refused("the broker has not described it")));
-            let described = match file::owner(summary, &all) {
+            let described = match file::owner(summary, all, annotations) {
                 Some(owner) => {
                     Err(Failure::refused(format!("it belongs to {owner}: remove it from the file")))
                 }
@@ -111,7 +113,7 @@ async fn compare<'a>(
             match described {
                 Ok(topic) => plan.current = Some(topic),
                 Err(failure) => {
-                    errors.add(declared, declared.line, failure);
+                    errors.add_of_topic(declared, declared.line, failure);
                     continue;
                 }
             }
@@ -133,7 +135,7 @@ fn check_counts(declared: &Declared, topic: &TopicSummary, errors: &mut Errors<'
             "it has {0} partitions, and partitions cannot be removed: declare {0}, or use a new topic",
             topic.partitions
         );
-        errors.add(declared, partitions.line, Failure::refused(why));
+        errors.add_of_topic(declared, partitions.line, Failure::refused(why));
     }
     if let Some(replicas) = declared.replicas.as_ref().filter(|replicas| replicas.value != topic.replicas) {
         let command = match replicas.value > topic.replicas {
@@ -144,7 +146,7 @@ fn check_counts(declared: &Declared, topic: &TopicSummary, errors: &mut Errors<'
             "its replication factor is {}, and this command moves no replicas: run `{command}`, or remove this line",
             topic.replicas
         );
-        errors.add(declared, replicas.line, Failure::refused(why));
+        errors.add_of_topic(declared, replicas.line, Failure::refused(why));
     }
 }
 
@@ -219,7 +221,7 @@ async fn validate_growth(admin: &Admin, plans: &[TopicPlan<'_>], errors: &mut Er
     while let Some((declared, result)) = results.next().await {
         if let Err(error) = result {
             let line = declared.partitions.as_ref().map_or(declared.line, |partitions| partitions.line);
-            errors.add(declared, line, error.into());
+            errors.add_of_topic(declared, line, error.into());
         }
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::values::TOPIC_KEYS;
 
 fn settings(text: &str) -> BTreeMap<String, String> {
-    parse::topics(text).unwrap().remove(0).new_topic().configs
+    parse::declarations(text).unwrap().topics.remove(0).new_topic().configs
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn an_error_has_its_line_and_a_remedy() {
         ("", 1, "declares no topics"),
         ("[[topic]]\nname = 'a'\nretention.ms = 7d", 3, "in quotes"),
         ("[[topic]]\nname = \u{201c}a\u{201d}", 2, "U+201C"),
-        ("[[topic]]\nname = 'a'\n\nname = 'b'", 4, "its own [[topic]] line"),
+        ("[[topic]]\nname = 'a'\n\nname = 'b'", 4, "its own [[topic]], [[queue]] or [[acl]] line"),
         ("\n[topics.orders]\npartitions = 1", 2, "[[topic]] and name"),
         ("\n\n[[topic]]\npartitions = 1", 3, "has no name"),
         ("[[topic]]\nname = 'a'\npartitions = 0", 3, "topic a: partitions must be a positive"),
@@ -44,7 +44,7 @@ fn an_error_has_its_line_and_a_remedy() {
         ("[[topic]]\nname = 'a'\nimport.source = 'x'", 3, "a migration"),
         ("[[topic]]\nname = 'a'\n[topic.config]\nflush.ms = 1", 4, "directly below the name"),
     ] {
-        let errors = parse::topics(text).unwrap_err();
+        let errors = parse::declarations(text).unwrap_err();
         assert!(
             errors.len() == 1 && errors[0].line == line && errors[0].value.contains(part),
             "{text}: {errors:?}"
@@ -71,13 +71,13 @@ proptest! {
         }
         let mut topic = TopicDescription::default();
         (topic.name, topic.replicas, topic.configs) = ("a.b".to_owned(), 3, configs);
-        prop_assert_eq!(settings(&write::table(&topic).replace("partitions = 0\n", "")), expected);
+        prop_assert_eq!(settings(&write::topic(&topic).replace("partitions = 0\n", "")), expected);
     }
 
     #[test]
     fn any_text_gives_topics_or_errors_within_the_text(text in r#"(\[\[topic]]\n|name = 'a'\n|a\.b|[\[\]{}=,"'. \n\r1é]){0,24}"#) {
-        let lines = match parse::topics(&text) {
-            Ok(topics) => topics.iter().map(|topic| topic.line).collect::<Vec<_>>(),
+        let lines = match parse::declarations(&text) {
+            Ok(found) => found.topics.iter().map(|topic| topic.line).collect::<Vec<_>>(),
             Err(errors) => errors.iter().map(|error| error.line).collect(),
         };
         let last = text.split('\n').count();

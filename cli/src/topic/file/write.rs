@@ -1,13 +1,18 @@
-//! Writes the declaration of a topic as a person would.
+//! Writes the declarations of topics, queues and ACLs as a person would.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use caudal_client::administration::access::{Resource, Rule};
 use caudal_client::administration::topics::{ConfigSource, TopicDescription};
 use caudal_display::toml::quoted;
 use caudal_display::units::with_unit;
 
 use super::is_managed_setting;
+use super::queue::{DeclaredQueue, FLAGS, key_of, needs_unit};
+use crate::access::{effect, written};
 
 /// One `[[topic]]` table.
-pub(in crate::topic) fn table(topic: &TopicDescription) -> String {
+pub(in crate::topic) fn topic(topic: &TopicDescription) -> String {
     let mut lines = vec![
         "[[topic]]".to_owned(),
         format!("name = {}", quoted(&topic.name)),
@@ -30,6 +35,63 @@ pub(in crate::topic) fn table(topic: &TopicDescription) -> String {
         }
     }
     lines.join("\n") + "\n"
+}
+
+/// One `[[queue]]` table.
+pub(in crate::topic) fn queue(queue: &DeclaredQueue) -> String {
+    let mut lines = vec![
+        "[[queue]]".to_owned(),
+        format!("name = {}", quoted(&queue.name)),
+        format!("topics = {}", array(&queue.topics)),
+    ];
+    let flags = FLAGS.iter().filter(|(_, name)| queue.flags.contains(name)).map(|(key, _)| *key);
+    lines
+        .extend(queue.delays.then_some("delays").into_iter().chain(flags).map(|key| format!("{key} = true")));
+
+    for (setting, value) in &queue.settings {
+        let key = key_of(setting);
+        let value = with_unit(setting, value);
+        lines.push(match value.as_str() {
+            "" => "drop-failed = true".to_owned(),
+            ms if needs_unit(key) && ms.parse::<u64>().is_ok() => format!("{key} = \"{ms}ms\""),
+            value => format!("{key} = {}", literal(value)),
+        });
+    }
+    lines.join("\n") + "\n"
+}
+
+/// The `[[acl]]` tables. The names on which a user has the same operations share one.
+pub(in crate::topic) fn acls(rules: &[Rule]) -> Vec<String> {
+    let mut by_name: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for rule in rules {
+        let scope = (&rule.user, effect(rule), &rule.host, rule.resource);
+        by_name.entry((scope, written(rule))).or_default().insert(rule.operation.name());
+    }
+
+    let mut by_operations: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for ((scope, name), operations) in by_name {
+        by_operations.entry((scope, operations)).or_default().push(name);
+    }
+
+    let mut tables = Vec::new();
+    for (((user, effect, host, resource), operations), names) in by_operations {
+        let names = match resource {
+            Resource::Cluster => "cluster = true".to_owned(),
+            other => format!("{}s = {}", other.name(), array(names)),
+        };
+        let host = host.as_ref().map(|host| format!("host = {}\n", quoted(host))).unwrap_or_default();
+        tables.push(format!(
+            "[[acl]]\nuser = {}\n{effect} = {}\n{names}\n{host}",
+            quoted(user),
+            array(operations)
+        ));
+    }
+    tables
+}
+
+fn array(items: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| quoted(item.as_ref())).collect();
+    format!("[{}]", items.join(", "))
 }
 
 fn literal(value: &str) -> String {
