@@ -195,6 +195,12 @@ pub const GUESS_WAIT_MS_MAX: u64 = 400;
 /// Pairs of address and name whose wrong passwords are remembered.
 pub const GUESSERS_MAX: usize = 10_000;
 
+/// The different wrong passwords that are remembered for each of them, so that a repetition is not taken for a new guess.
+pub const WRONG_PASSWORDS_MAX: usize = 8;
+
+/// The logins that one connection remembers. A proxy sends the requests of many users over it.
+pub const LOGINS_PER_CONNECTION_MAX: usize = 256;
+
 /// How often ended logins, overdue connections and events for the audit trail are looked for.
 pub const ACCESS_TICK_MS: u64 = 250;
 
@@ -339,6 +345,13 @@ pub const DEAD_AFTER_MS: u64 = 5_000;
 
 /// How often a call to another broker checks that.
 pub const DEAD_CHECK_MS: u64 = 250;
+
+/// How long a broker must seem to have exited before its `Consume` members are removed. If a firewall only makes it seem so, that
+/// broker notices the coordinator's silence meanwhile, and stops sending records.
+pub const ORPHAN_WAIT_MS: u64 = 500;
+
+/// How many of those members are removed at a time from the groups of one partition.
+pub const ORPHANS_AT_ONCE: usize = 64;
 
 /// How long a gRPC request is relayed through elections. Most take less than a second.
 pub const RELAY_MS: u64 = 20_000;

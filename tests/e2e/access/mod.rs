@@ -9,6 +9,7 @@ mod kafka_admin;
 mod kafka_principals;
 mod kafka_share;
 mod kafka_transactions;
+mod proxies;
 mod queues;
 mod sasl_plaintext;
 mod site;

@@ -1,11 +1,11 @@
 //! A client's connection, and the authentication of protocols that send credentials with each request. There the caller belongs
 //! to the request and not to the connection, which a proxy may share among clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
@@ -18,7 +18,6 @@ use caudal_broker_runtime::net::tls::{Mode, Proof};
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_broker_state::Member;
 use caudal_proto::rpc::CLUSTER_ID_HEADER;
-use caudal_proto::secret::is_same;
 use parking_lot::{Mutex, MutexGuard};
 use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
@@ -33,6 +32,7 @@ use crate::access::headers::{CALLER, ForwardHeaders};
 use crate::budget::slots::Origin;
 use crate::budget::{Progress, RequestSlot};
 use crate::errors::invalid;
+use crate::limits::LOGINS_PER_CONNECTION_MAX;
 
 /// What the broker knows about one connection.
 pub struct ClientConnection {
@@ -56,9 +56,22 @@ pub struct ClientConnection {
 
 #[derive(Default)]
 struct Proven {
-    /// The last header `authorization`, what it proved, and until when: a password is derived once, not for each request.
-    last: Option<(Vec<u8>, Identity, u64)>,
+    /// The newest first. A password is derived once, and not for each request.
+    logins: VecDeque<Remembered>,
     counted: BTreeMap<UserId, CountedConnection>,
+}
+
+/// What a header `authorization` has proved.
+struct Remembered {
+    /// A token can have kilobytes.
+    header_hash: [u8; SHA256_OUTPUT_LEN],
+    identity: Identity,
+    /// By the monotonic clock.
+    until_ms: u64,
+}
+
+fn hash(header: &[u8]) -> [u8; SHA256_OUTPUT_LEN] {
+    digest(&SHA256, header).as_ref().try_into().expect("invariant: that is the length of this digest")
 }
 
 impl RequestContext {
@@ -160,6 +173,20 @@ impl ClientConnection {
         self.is_closing.load(Ordering::Relaxed)
     }
 
+    /// Closes the connection at once, which aborts its requests.
+    pub fn close(&self) {
+        self.closer.close();
+    }
+
+    /// From now on, the listener lets other tasks run whenever it has read this many bytes from the connection.
+    pub fn limit_turns(&self, bytes: usize) {
+        self.turn_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub fn turn_bytes(&self) -> Option<usize> {
+        Some(self.turn_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
     pub fn is_encrypted(&self) -> bool {
         self.proof != Proof::Plaintext
     }
@@ -211,10 +238,13 @@ impl ClientConnection {
     }
 
     pub(crate) fn remembered(&self, security: &Security, header: &[u8], now_ms: u64) -> Option<Identity> {
+        let header_hash = hash(header);
         let proven = self.proven();
-        let (known, identity, until_ms) = proven.last.as_ref()?;
+        let Remembered { identity, until_ms, .. } =
+            proven.logins.iter().find(|it| it.header_hash == header_hash)?;
+
         let has_ended = matches!(identity, Identity::User(login) if security.time_left(login).is_err());
-        (is_same(known, header) && now_ms < *until_ms && !has_ended).then(|| identity.clone())
+        (now_ms < *until_ms && !has_ended).then(|| identity.clone())
     }
 
     async fn log_in(&self, security: &Security, header: &[u8]) -> Result<Identity, Refusal> {
@@ -242,7 +272,12 @@ impl ClientConnection {
         if let Some(login) = caller.login().filter(|login| !proven.counted.contains_key(&login.user)) {
             proven.counted.extend(security.count_connection(&caller)?.map(|counted| (login.user, counted)));
         }
-        proven.last = Some((header.to_vec(), caller.identity.clone(), until_ms));
+
+        let header_hash = hash(header);
+        proven.logins.retain(|it| it.header_hash != header_hash);
+        proven.logins.truncate(LOGINS_PER_CONNECTION_MAX - 1);
+        proven.logins.push_front(Remembered { header_hash, identity: caller.identity.clone(), until_ms });
+
         security.unproven.proven(&self.closer);
         Ok(caller.identity)
     }

@@ -18,6 +18,7 @@ use caudal_proto::secret::Secret;
 use tokio::time::sleep;
 
 use super::caller::{Caller, Identity, ProvenBy};
+use super::guesses::Fingerprint;
 use super::subject_rules::Derived;
 use super::tokens::Claims;
 use super::{Security, random, service_account};
@@ -158,8 +159,10 @@ impl Security {
             self.views.catalog().access().named(name).ok().and_then(newest).unwrap_or(Mechanism::Sha512);
         let (_, Credential { salt, iterations, .. }) = self.credential(name, mechanism);
         let derived = self.derive(caller, mechanism, password, (salt, iterations)).await?;
-        let (identity, ()) =
-            self.verify(caller, name, mechanism, |keys| keys.matches(&derived).then_some(())).await?;
+        let fingerprint = derived.stored.first_chunk().copied();
+        let (identity, ()) = self
+            .verify(caller, name, mechanism, fingerprint, |keys| keys.matches(&derived).then_some(()))
+            .await?;
         self.audit_login(caller, &identity, "password");
         Ok(identity)
     }
@@ -192,7 +195,8 @@ impl Security {
         last: &[u8],
     ) -> Result<(Identity, Vec<u8>), Refusal> {
         let Scram { name, mechanism, challenge } = scram;
-        let proven = self.verify(caller, &name, mechanism, |keys| challenge.verify(last, keys).ok()).await?;
+        let proven =
+            self.verify(caller, &name, mechanism, None, |keys| challenge.verify(last, keys).ok()).await?;
         self.audit_login(caller, &proven.0, mechanism.name());
         Ok(proven)
     }
@@ -273,11 +277,12 @@ impl Security {
         caller: &Caller,
         name: &str,
         mechanism: Mechanism,
+        fingerprint: Option<Fingerprint>,
         proves: impl Fn(&Keys) -> Option<T>,
     ) -> Result<(Identity, T), Refusal> {
         self.check_metadata()?;
         let guesser = (caller.host(), shown(name));
-        let pause_ms = self.guesses.turn(&guesser, self.clock.now().mono_ms)?;
+        let pause_ms = self.guesses.turn(&guesser, fingerprint, self.clock.now().mono_ms)?;
         if pause_ms > 0 {
             sleep(Duration::from_millis(pause_ms)).await;
         }
@@ -292,7 +297,7 @@ impl Security {
             .filter(|password| password.until_ms.is_none_or(|until| now.wall_ms < until));
         let proven = valid.find_map(|password| Some((password.generation, proves(&password.keys)?)));
         let Some((user, (generation, proof))) = user.zip(proven) else {
-            self.guesses.failed(guesser, now.mono_ms);
+            self.guesses.failed(guesser, fingerprint, now.mono_ms);
             // An unknown name is not recorded: it may be a password in the wrong field.
             return Err(self.failed(caller, user.map_or("", |_| name), "wrong user name or password"));
         };

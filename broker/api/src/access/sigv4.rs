@@ -110,7 +110,7 @@ impl RequestContext {
         context.check_can_log_in()?;
         let claim = claim.map_err(|why| context.login_failed("", SignatureError::Malformed(why)))?;
         let guesser = (context.caller.host(), shown(claim.key_id));
-        let pause_ms = security.guesses.turn(&guesser, self.clock.now().mono_ms)?;
+        let pause_ms = security.guesses.turn(&guesser, None, self.clock.now().mono_ms)?;
         if pause_ms > 0 {
             sleep(Duration::from_millis(pause_ms)).await;
         }
@@ -126,7 +126,7 @@ impl RequestContext {
             if !is_current {
                 return Err(Refusal::LeaderNotReady.into());
             }
-            self.security.guesses.failed((self.caller.host(), shown(claim.key_id)), now.mono_ms);
+            self.security.guesses.failed((self.caller.host(), shown(claim.key_id)), None, now.mono_ms);
             // The id is not recorded: it may be a secret in the wrong field.
             return Err(self.login_failed("", SignatureError::UnknownKey));
         };
@@ -154,7 +154,7 @@ impl RequestContext {
         let (security, now_ms) = (&*self.security, self.clock.now().mono_ms);
         let (secret, guesser) = (secret_access_key(&cluster_key, &id), (self.caller.host(), shown(&id)));
         if !signature.is_some_and(|signature| signature.matches(&secret)) {
-            security.guesses.failed(guesser, now_ms);
+            security.guesses.failed(guesser, None, now_ms);
             return Err(self.login_failed(&user_name, SignatureError::Mismatch));
         }
         security.guesses.succeeded(&guesser);
