@@ -69,7 +69,7 @@ pub trait QueueExtension: Any + Send + Sync {
 pub struct Extensions {
     pub queues: OnceLock<Arc<dyn QueueExtension>>,
     pub consume: OnceLock<Box<dyn Any + Send + Sync>>,
-    /// One for each shard. Streams cancel many long polls, which must not disturb relayed writes.
+    /// One for each shard. Streams cancel many long polls, which must not disturb the calls of other clients.
     stream_connections: Vec<Arc<Connections>>,
 }
 

@@ -22,7 +22,7 @@ const PARTITIONS: &str = "caudal-partitions";
 const QUOTA_WAIT: &str = "caudal-quota-wait-ms";
 
 /// How long the caller waits, in gRPC's header.
-const TIMEOUT: &str = "grpc-timeout";
+pub(crate) const TIMEOUT: &str = "grpc-timeout";
 
 /// The headers of a request that matter when it is forwarded.
 #[derive(Debug, Clone, Default)]

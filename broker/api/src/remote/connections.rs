@@ -44,7 +44,9 @@ pub(crate) struct Connections {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Traffic {
     Requests,
-    Records,
+    Reads,
+    /// Apart from reads, whose cancellations can close a connection.
+    Writes,
     Queues(ShardId),
 }
 
@@ -71,9 +73,8 @@ impl Connections {
     ) -> Boxed<'a, Result<Bytes, Failed>> {
         Box::pin(async move {
             let traffic = match call.method {
-                it if [methods::FETCH.info, methods::PRODUCE.info, methods::SCAN.info].contains(&it) => {
-                    Traffic::Records
-                }
+                it if it == methods::FETCH.info || it == methods::SCAN.info => Traffic::Reads,
+                it if it == methods::PRODUCE.info => Traffic::Writes,
                 it if it == methods::COORDINATE_QUEUE.info => Traffic::Queues(shard),
                 _ => Traffic::Requests,
             };

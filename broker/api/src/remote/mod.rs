@@ -10,6 +10,7 @@
 //! # Invariants
 //! * A request takes one hop, and names its caller, whose permissions the other broker checks.
 //! * A write that may have arrived is repeated only if that is harmless. Otherwise it fails with `UnknownOutcome`.
+//! * A client that cancels a write of records, or whose deadline passes, does not cancel the attempt that is in progress.
 
 mod connections;
 mod leaders;
@@ -22,15 +23,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_state::Member;
+use caudal_proto::methods;
 use caudal_proto::rpc::{self, Call, Idempotency, Method};
 use futures_util::future::join_all;
 use prost::Message;
 use tokio::time::timeout;
+use tonic::metadata::MetadataMap;
 
 pub(crate) use self::connections::Connections;
 pub(crate) use self::leaders::{Leaders, Policy, Repeat};
+use crate::access::headers::TIMEOUT;
 use crate::errors::{Failed, Refusal};
-use crate::limits::QUERY_MS;
+use crate::limits::{FORWARD_MS, QUERY_MS};
 use crate::{Boxed, RequestContext};
 
 impl RequestContext {
@@ -149,7 +153,30 @@ impl RequestContext {
     async fn send(&self, node: NodeId, call: &Call) -> Result<Bytes, Failed> {
         let member = self.views.catalog().member(node).cloned().ok_or(Refusal::LeaderNotReady)?;
         let headers = self.forwarding.for_caller(&self.caller, self.cluster_id());
+        if call.method == methods::PRODUCE.info {
+            return self.send_detached(member, call.clone(), headers).await;
+        }
         self.connections.send(&member, self.shard, call, headers).await
+    }
+
+    /// Sends a call that outlives its caller. Too many cancellations would close the connection, and the outcome of every other
+    /// client's write on it would be unknown.
+    async fn send_detached(
+        &self,
+        member: Member,
+        call: Call,
+        mut headers: MetadataMap,
+    ) -> Result<Bytes, Failed> {
+        headers.remove(TIMEOUT);
+
+        // The handle keeps the request's slot, so abandoned calls still count against their client.
+        let context = self.clone();
+        let attempt = tokio::spawn(async move {
+            let sending = context.connections.send(&member, context.shard, &call, headers);
+            let sending = outages::unless(|| context.is_dead(member.id), sending);
+            timeout(Duration::from_millis(FORWARD_MS), sending).await.ok().flatten()
+        });
+        attempt.await.ok().flatten().unwrap_or(Err(Refusal::UnknownOutcome.into()))
     }
 }
 
