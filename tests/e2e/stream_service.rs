@@ -4,6 +4,7 @@ mod consume;
 mod endings;
 mod limits;
 mod publish;
+mod transport;
 
 use caudal_harness::{Broker, Fixture, wait};
 use caudal_proto::v1::{self, ConsumeOpen};

@@ -13,7 +13,9 @@ const FRAME_BYTES_MAX: usize = 1 << 20;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
+const CANCEL: u32 = 8;
 const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
@@ -62,6 +64,32 @@ impl Said {
         for part in prefixed(message_bytes, begun).chunks(FRAME_BYTES_MAX) {
             self.frame(DATA, 0, stream, part);
         }
+    }
+
+    /// Calls a method, and cancels the call at once.
+    pub fn cancel(&mut self, path: &str) {
+        let stream = self.call(path);
+        self.frame(RST_STREAM, 0, stream, &CANCEL.to_be_bytes());
+    }
+
+    /// Says it to a broker. Returns whether the last call gets a response before the connection is closed.
+    pub fn is_answered_by(&self, address: &str) -> bool {
+        let mut connection = TcpStream::connect(address).unwrap();
+        connection.set_read_timeout(Some(PATIENCE)).unwrap();
+        connection.write_all(&self.with_preface()).unwrap();
+
+        let last = 2 * self.streams - 1;
+        let mut head = [0; 9];
+        while connection.read_exact(&mut head).is_ok() {
+            if head[3] == HEADERS && head[5..] == last.to_be_bytes() {
+                return true;
+            }
+            let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
+            if connection.read_exact(&mut vec![0; length as usize]).is_err() {
+                break;
+            }
+        }
+        false
     }
 
     fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {

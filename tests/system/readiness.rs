@@ -1,6 +1,8 @@
-//! The readiness probe for rolling restarts waits, once per start, until the broker's replicas are in sync.
+//! The readiness probe for rolling restarts waits, once per start, until the broker's replicas are in sync. gRPC's health service
+//! follows `/readyz`.
 
 use caudal_harness::{Broker, Fixture, wait};
+use caudal_tests::access::Grpc;
 use caudal_tests::http::{get, window};
 use serde_json::{Value, json};
 
@@ -92,4 +94,35 @@ fn a_wiped_broker_is_in_sync_only_after_its_takeover() {
 
     first.ok("cluster balancer resume");
     await_status(wiped, IN_SYNC, 200);
+}
+
+/// The health service's messages have one field, like protobuf's wrappers of a string and of a number.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_grpc_health_service_follows_readyz() {
+    const SERVING: i32 = 1;
+    const NOT_SERVING: i32 = 2;
+
+    let cluster = Fixture::new().cluster(3);
+    let client = Grpc::over(cluster.brokers[0].channel());
+    let check =
+        async |service: &str| client.ask::<i32>("/grpc.health.v1.Health/Check", service.to_owned()).await;
+    await_status(&cluster.brokers[0], "/readyz", 200);
+    assert_eq!(check("caudal.v1.Nothing").await.unwrap_err().code(), tonic::Code::NotFound);
+
+    let mut watch =
+        client.open::<i32, _>("/grpc.health.v1.Health/Watch", tokio_stream::once(())).await.unwrap();
+    let mut await_health = async |status| {
+        while wait::done("a change of the status", watch.message()).await.unwrap().unwrap() != status {}
+        for service in ["", "caudal.v1.StreamService"] {
+            wait::until_async("a check agrees", async || wait::equal(check(service).await?, status)).await;
+        }
+    };
+    await_health(SERVING).await;
+
+    cluster.brokers[1..].iter().for_each(|broker| broker.pause().unwrap());
+    await_status(&cluster.brokers[0], "/readyz", 503);
+    await_health(NOT_SERVING).await;
+
+    cluster.brokers[1..].iter().for_each(|broker| broker.go_on().unwrap());
+    await_health(SERVING).await;
 }

@@ -7,6 +7,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use caudal_broker_config::Config;
 pub use caudal_broker_node::Now;
@@ -137,4 +138,19 @@ impl Starting {
             false => "see the broker's log for what it is waiting for".to_owned(),
         }
     }
+}
+
+/// The value of the header `grpc-timeout`; `None` if it is malformed.
+pub fn parse_grpc_timeout(timeout: &str) -> Option<Duration> {
+    let (number, unit) = timeout.split_at_checked(timeout.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(number.parse().ok()?)
 }

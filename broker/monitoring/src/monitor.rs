@@ -4,18 +4,16 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use caudal_broker_base::ids::PartitionId;
+use caudal_broker_api::cluster::readiness::check_phase;
 use caudal_broker_runtime::clock::Clock;
 use caudal_broker_runtime::disk::readers::Readers;
-use caudal_broker_runtime::health::demotion::explain;
-use caudal_broker_runtime::lifecycle::{Lifecycle, Needed, Phase};
+use caudal_broker_runtime::lifecycle::{Lifecycle, Needed};
 use caudal_broker_runtime::mail::handle::Handle;
 use caudal_broker_runtime::mail::mailbox::Mailbox;
 use caudal_broker_runtime::meters::Meters;
 use caudal_broker_runtime::net::peers::Transport;
 use caudal_broker_runtime::net::tls::{Acceptor, Port, Tls};
 use caudal_broker_runtime::views::Views;
-use caudal_broker_runtime::views::problems::ProblemKind;
 
 use super::in_sync;
 use caudal_broker_api::RequestContext;
@@ -100,26 +98,7 @@ impl Monitor {
     /// # Errors
     /// Why it should not, as text.
     pub(crate) fn readiness(&self) -> Result<(), String> {
-        match self.life.phase() {
-            Phase::Starting => Err(self.life.waits_for()),
-            Phase::Stopping => {
-                Err("the broker is shutting down and completing the requests in progress".to_owned())
-            }
-            Phase::Failed => Err("a write or sync failed, and the broker is exiting: see its log".to_owned()),
-            Phase::Serving if self.life.is_draining() => {
-                Err("the broker is shutting down and handing over the partitions of its consumers".to_owned())
-            }
-            Phase::Serving => {
-                let local = self
-                    .outdated()
-                    .or_else(|| self.drained())
-                    .or_else(|| self.full())
-                    .or_else(|| self.stalled())
-                    .or_else(|| self.running()?.views.isolation.problem());
-                // The first seconds of an isolation can look like a broken link, and demote the broker for that.
-                local.or_else(|| self.withdrawn()).map_or(Ok(()), Err)
-            }
-        }
+        self.running().map_or_else(|| check_phase(&self.life), |running| running.context.readiness())
     }
 
     /// Whether the broker passes a probe.
@@ -139,41 +118,5 @@ impl Monitor {
             self.was_in_sync.store(true, Ordering::Relaxed);
         }
         Ok(())
-    }
-
-    /// Such a broker learns of no new topic, placement or permission.
-    fn outdated(&self) -> Option<String> {
-        let views = &self.running()?.views;
-        let closed = views.partition(PartitionId::CONTROL)?.state().closed.clone();
-        closed.map(|why| format!("the control partition is closed: {why}"))
-    }
-
-    fn full(&self) -> Option<String> {
-        let text = self.running()?.views.problems.text_of(ProblemKind::DiskFull)?;
-        Some(format!("the disk is full: {text}"))
-    }
-
-    fn stalled(&self) -> Option<String> {
-        self.running()?.views.problems.text_of(ProblemKind::Stalled)
-    }
-
-    fn withdrawn(&self) -> Option<String> {
-        let demotion = &self.running()?.views.demotion;
-        let text = explain(demotion.assessment().own).filter(|_| demotion.is_impaired())?;
-        Some(format!("this broker is demoted: {text}"))
-    }
-
-    fn drained(&self) -> Option<String> {
-        let views = &self.running()?.views;
-        let (node, catalog) = (views.node()?, views.catalog());
-        if let Some(successor) = catalog.member(node)?.replaced_by {
-            return Some(format!("node {node} was replaced by node {successor}, and waits to be reinstated"));
-        }
-        let draining = catalog.member(node).is_some_and(|member| !member.takes_replicas());
-        draining.then(|| {
-            format!(
-                "node {node} is drained: it leads no partitions until you run `caudal cluster undrain {node}`"
-            )
-        })
     }
 }

@@ -1,6 +1,7 @@
 //! Clients that stop reading or acknowledging, at the same address as one that works.
 
 use caudal_tests::http::scrape;
+use caudal_tests::stream_service::Consumer;
 use tonic::transport::Channel;
 
 use super::*;
@@ -37,6 +38,40 @@ async fn stalled_clients_hold_bounded_memory_and_stop_no_other_group() {
 
     drop(stalled);
     wait::until("the memory is free", || wait::equal(used(), 0));
+}
+
+/// A broker with 16 MiB for streams and three records of this size, and 70 groups whose clients read nothing.
+async fn with_frozen_groups(record_bytes: usize) -> (Broker, Vec<Consumer>) {
+    let fixture = Fixture::new().setting("memory_bytes=256MiB").setting("stall_timeout_ms=3600000");
+    let broker = fixture.topic(format!("{TOPIC} -p 1")).broker();
+    for _ in 0..3 {
+        Grpc::over(broker.channel()).publish(TOPIC, vec![sized(record_bytes)]).await.unwrap();
+    }
+
+    let mut frozen = Vec::new();
+    for number in 0..70 {
+        let open = ConsumeOpen { group_id: format!("frozen-{number}"), ..reading(10) };
+        frozen.push(narrow(&broker).consume(open).await);
+    }
+    (broker, frozen)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_holds_nothing_reads_although_frozen_ones_fill_the_budget() {
+    let (broker, _frozen) = with_frozen_groups(250_000).await;
+    let client = Grpc::over(broker.channel());
+    let used = || scrape(&broker)[r#"caudal_budget_used{budget="consume_record_bytes"}"#] as usize;
+    wait::until("the budget is full", || wait::that(used(), |bytes| *bytes >= 16 << 20));
+
+    assert_eq!(client.consume(reading(0)).await.handle(3).await.len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn frozen_clients_that_use_up_the_overdraft_too_are_disconnected() {
+    let (broker, _frozen) = with_frozen_groups(900_000).await;
+    wait::until("a client is disconnected", || wait::contains(broker.log(), "other groups need its memory"));
+
+    assert_eq!(Grpc::over(broker.channel()).consume(reading(0)).await.handle(3).await.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `options.rs` | checks the first message |
 //! | `session.rs` | the task of a stream: waits for events, and decides when the stream ends |
+//! | `acknowledgements.rs` | reads the client's further messages |
 //! | `membership.rs` | heartbeats, start offsets, commits and the leave |
 //! | `positions.rs` | how far each partition is sent, acknowledged and committed |
 //! | `window.rs` | the unacknowledged records, and how many there may be |
@@ -15,12 +16,14 @@
 //!
 //! # Invariants
 //! * An offset is committed only if every record before it is acknowledged, or was reported as skipped.
-//! * A partition is sent only while its start is committed, it is assigned, and the last heartbeat is recent.
+//! * A partition is sent only while its start is committed, it is assigned, the last heartbeat is recent, and the
+//!   coordinator is up.
 //! * A partition is released only when all its records are acknowledged and committed.
 //! * What has been read but not sent is a cache, which may be dropped at any time.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+mod acknowledgements;
 mod decode;
 mod delivery;
 mod job;
@@ -48,13 +51,13 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Streaming;
 
+use self::acknowledgements::Acknowledgements;
 use self::memory::ConsumeMemory;
 use self::options::Options;
 use self::session::Session;
 
 /// A client's call.
 pub struct ConsumeCall {
-    pub requests: Streaming<v1::ConsumeRequest>,
     /// Takes encoded `ConsumeResponse` messages, each with gRPC's prefix.
     pub responses: mpsc::Sender<Bytes>,
     /// Closes the connection if the client stops reading.
@@ -77,10 +80,14 @@ pub fn install(context: &RequestContext) {
 ///
 /// # Errors
 /// Why the stream has ended. The client should open another one if the error is `retriable`.
-pub fn serve(context: RequestContext, mut call: ConsumeCall) -> Boxed<'static, Result<(), PartitionError>> {
+pub fn serve(
+    context: RequestContext,
+    mut requests: Streaming<v1::ConsumeRequest>,
+    call: ConsumeCall,
+) -> Boxed<'static, Result<(), PartitionError>> {
     Box::pin(async move {
         let context = Privileged::for_stream(context);
-        let open = first_message(&context, &mut call).await?;
+        let open = first_message(&context, &mut requests).await?;
 
         if context.life().is_draining() || call.connection.is_closing() {
             context.close_when_idle(&call.connection);
@@ -88,17 +95,18 @@ pub fn serve(context: RequestContext, mut call: ConsumeCall) -> Boxed<'static, R
         }
         let options = Options::new(&context, open, &call.user_agent).await;
         let options = options.map_err(|refusal| partition_error(&refusal))?;
-        let session = Session::new(context, options, call).map_err(|refusal| partition_error(&refusal))?;
+        let session = Session::new(context, options, call, Acknowledgements::read(requests))
+            .map_err(|refusal| partition_error(&refusal))?;
         session.run().await
     })
 }
 
 async fn first_message(
     context: &RequestContext,
-    call: &mut ConsumeCall,
+    requests: &mut Streaming<v1::ConsumeRequest>,
 ) -> Result<v1::ConsumeOpen, PartitionError> {
     let first = tokio::select! {
-        first = timeout(Duration::from_millis(limits::OPEN_WAIT_MS), call.requests.message()) => first,
+        first = timeout(Duration::from_millis(limits::OPEN_WAIT_MS), requests.message()) => first,
         () = context.stopping() => return Err(partition_error(&Refusal::ShuttingDown)),
     };
     let first = first.unwrap_or(Ok(None)).map_err(problems::broken_request)?;

@@ -22,9 +22,6 @@ pub(super) const ACK_TIMEOUT_MS_DEFAULT: u32 = 300_000;
 
 pub(super) const ACK_TIMEOUT_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
-/// Acknowledgements that are taken in one step.
-pub(super) const ACKS_PER_STEP: usize = 256;
-
 /// The message size that gRPC libraries accept by default.
 pub(super) const MESSAGE_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
 
@@ -49,17 +46,26 @@ pub(super) const SCARCE_GROUP_BYTES: usize = 4 * SMALL_BYTES;
 /// While memory is short, records wait this long for a client that takes nothing. Other groups may be waiting for their memory.
 pub(super) const SCARCE_WAIT_MICROS: u64 = 100_000;
 
+/// Groups that hold little may together take this multiple of the broker's or the user's budget.
+pub(super) const OVERDRAFT_FACTOR: usize = 2;
+
+/// Once that is used up too, a client that reads nothing for this many ticks is disconnected.
+pub(super) const EXHAUSTED_TICKS_MAX: u32 = 2;
+
 /// The least budget of a group: a batch of the default maximum size, its records, and their responses.
 pub(super) const GROUP_BYTES_MIN: usize = 4 * 1024 * 1024;
 
 /// The time between two commits, permission checks and empty responses.
 pub(super) const TICK_MICROS: u64 = 1_000_000;
 
-/// The session timeout of the member. If this broker dies, its partitions wait that long.
+/// The session timeout of the member. If this broker freezes or its machine fails, its partitions wait that long.
 pub(super) const SESSION_MS: u32 = 10_000;
 
 /// Records are sent for this long after a heartbeat was sent. The rest of the session is for those that are on their way.
 pub(super) const LEASE_MICROS: u64 = 9_000_000;
+
+/// How often a stream that may not send checks whether its group has a coordinator again.
+pub(super) const LEASE_CHECK_MICROS: u64 = 100_000;
 
 /// A stream ends after this long without a heartbeat, so that its client tries another broker.
 pub(super) const SILENCE_MICROS_MAX: u64 = 20_000_000;

@@ -1,7 +1,8 @@
 //! The memory of streams, by group and by user. It is not divided by address, because a load balancer hides that.
 //!
-//! Once half of the broker's or the user's budget is in use, memory is *short*: each group may then hold only a little. So
-//! clients that have stopped reading cannot take the other half from the groups that work.
+//! Once half of the broker's or the user's budget is in use, memory is *short*: each group may then hold only a little.
+//! A record can be large, so many clients that have stopped reading may still fill the budget. Therefore a group that holds
+//! little may overdraw it. If that overdraft is used up too, those clients are disconnected.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -15,12 +16,12 @@ use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use caudal_proto::name::GroupName;
 
-use super::limits::{GROUP_BYTES_MIN, SCARCE_GROUP_BYTES};
+use super::limits::{GROUP_BYTES_MIN, OVERDRAFT_FACTOR, SCARCE_GROUP_BYTES};
 
 const RECORDS: SharedBudget = SharedBudget {
     name: "consume_record_bytes",
     unit: "bytes for the records of Consume streams",
-    advice: "at the limit, these streams wait; look for clients that do not read, or raise memory_bytes",
+    advice: "at the limit, these streams slow down; look for clients that do not read, or raise memory_bytes",
 };
 const STREAMS: SharedBudget = SharedBudget {
     name: "consume_stream_bytes",
@@ -38,8 +39,10 @@ pub(crate) struct ConsumeMemory {
 
 /// What a group, a user or the broker holds.
 struct Holder {
-    /// Batches, decoded records, and responses that have not left.
+    /// Batches, decoded records, and responses that have not left. Its limit includes the overdraft.
     records: Outstanding,
+    /// The limit of those without the overdraft.
+    budget: usize,
     /// The state of open streams.
     streams: Arc<Outstanding>,
     /// Orders the streams of a group that wait.
@@ -49,7 +52,8 @@ struct Holder {
 impl Holder {
     fn new(record_bytes: usize, stream_bytes: usize) -> Holder {
         Holder {
-            records: Outstanding::new(record_bytes),
+            records: Outstanding::new(OVERDRAFT_FACTOR * record_bytes),
+            budget: record_bytes,
             streams: Arc::new(Outstanding::new(stream_bytes)),
             turn: tokio::sync::Mutex::default(),
         }
@@ -71,9 +75,12 @@ impl ConsumeMemory {
     /// Reports the broker's two budgets.
     pub(crate) fn usage(&self) -> impl Fn() -> Vec<Usage> + Send + use<> {
         let broker = Arc::clone(&self.broker);
-        let usage =
-            |budget: SharedBudget, used: &Outstanding| budget.usage(used.bytes() as u64, used.limit() as u64);
-        move || vec![usage(RECORDS, &broker.records), usage(STREAMS, &broker.streams)]
+        move || {
+            vec![
+                RECORDS.usage(broker.records.bytes() as u64, broker.budget as u64),
+                STREAMS.usage(broker.streams.bytes() as u64, broker.streams.limit() as u64),
+            ]
+        }
     }
 
     /// What [`crate::install`] has given to the broker.
@@ -138,13 +145,18 @@ struct Budgets {
 
 impl Account {
     pub(super) fn is_short(&self) -> bool {
-        self.0.responses.is_full()
-            || self.0.wider.iter().any(|it| it.records.bytes() >= it.records.limit() / 2)
+        self.0.responses.is_full() || self.0.wider.iter().any(|it| it.records.bytes() >= it.budget / 2)
     }
 
     /// Whether other streams may be waiting for what this one holds.
     pub(super) fn is_contended(&self) -> bool {
-        self.is_short() || self.0.group.records.is_full()
+        self.is_short() || self.0.group.records.bytes() >= self.0.group.budget
+    }
+
+    /// Whether its group holds more than a little, while groups that hold nothing have to wait.
+    pub(super) fn starves_others(&self) -> bool {
+        self.0.group.records.bytes() >= SCARCE_GROUP_BYTES
+            && self.0.wider.iter().any(|it| it.records.is_full())
     }
 
     /// Counts memory that is in use already.
@@ -165,12 +177,11 @@ impl Account {
     fn has_space(&self, waker: &Waker) -> bool {
         let Budgets { group, wider, responses, .. } = &*self.0;
         let is_below = |used: &Outstanding, bytes: usize| used.has_room_for(used.limit() - bytes + 1, waker);
-        if !wider.iter().all(|it| it.records.has_room(waker)) || !group.records.has_room(waker) {
+        if !wider.iter().all(|it| it.records.has_room(waker)) || !is_below(&group.records, group.budget) {
             return false;
         }
         is_below(&group.records, SCARCE_GROUP_BYTES)
-            || (responses.has_room(waker)
-                && wider.iter().all(|it| is_below(&it.records, it.records.limit() / 2)))
+            || (responses.has_room(waker) && wider.iter().all(|it| is_below(&it.records, it.budget / 2)))
     }
 }
 
@@ -199,8 +210,10 @@ impl Held {
     pub(super) fn fits(&self) -> bool {
         let Budgets { group, wider, .. } = &*self.account.0;
         let rest = |used: &Outstanding| used.bytes().saturating_sub(self.bytes);
-        rest(&group.records) < 2 * group.records.limit()
-            && wider.iter().all(|it| rest(&it.records) < it.records.limit())
+        let holds_little = rest(&group.records) < SCARCE_GROUP_BYTES;
+        let limit = |holder: &Holder| if holds_little { holder.records.limit() } else { holder.budget };
+
+        rest(&group.records) < group.records.limit() && wider.iter().all(|it| rest(&it.records) < limit(it))
     }
 }
 
@@ -259,15 +272,27 @@ mod tests {
     fn while_memory_is_short_a_group_reads_only_if_it_holds_little() {
         let memory = memory();
         let [stalled, working] = ["a", "b"].map(|group| open(&memory, group, None, 0).unwrap());
-        let mut held = stalled.hold(32 * MIB);
+        let _held = stalled.hold(32 * MIB);
         assert!(working.is_short() && may_read(&working));
         let own = working.hold(SCARCE_GROUP_BYTES);
         assert!(!may_read(&working) && own.fits());
+    }
 
-        held.set(64 * MIB);
-        assert!(!own.fits());
-        drop(own);
-        assert!(!may_read(&working));
+    #[test]
+    fn only_a_group_that_holds_little_overdraws_the_budget() {
+        let memory = memory();
+        let [stalled, working] = ["a", "b"].map(|group| open(&memory, group, None, 0).unwrap());
+        let mut held = stalled.hold(64 * MIB);
+        assert!(may_read(&working) && !stalled.starves_others());
+
+        let first = working.hold(MIB);
+        assert!(first.fits());
+        assert!(!working.hold(MIB).fits() && !may_read(&working));
+        drop(first);
+
+        held.set(128 * MIB);
+        assert!(!may_read(&working) && !working.hold(1).fits());
+        assert!(stalled.starves_others() && !working.starves_others());
     }
 
     #[test]
@@ -275,8 +300,11 @@ mod tests {
         let memory = memory();
         let accounts: Vec<_> = (0..9).map(|n| open(&memory, &format!("g{n}"), Some(1), 0).unwrap()).collect();
         let _held: Vec<_> = accounts[..8].iter().map(|account| account.hold(4 * MIB)).collect();
-        assert!(!may_read(&accounts[8]));
-        assert!(may_read(&open(&memory, "other", Some(2), 0).unwrap()));
+        let other = open(&memory, "other", Some(2), 0).unwrap();
+        assert!(may_read(&accounts[8]) && may_read(&other));
+
+        let _overdraft: Vec<_> = accounts[..8].iter().map(|account| account.hold(4 * MIB)).collect();
+        assert!(!may_read(&accounts[8]) && may_read(&other));
     }
 
     #[test]

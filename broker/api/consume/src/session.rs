@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use caudal_broker_api::errors::{Refusal, invalid, partition_error};
+use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::extension::Privileged;
 use caudal_broker_runtime::clock::alarm::Alarm;
-use caudal_proto::v1::consume_request::Message;
-use caudal_proto::v1::{self, PartitionError};
+use caudal_proto::v1::PartitionError;
 use futures_util::FutureExt;
 use tokio::sync::watch;
-use tonic::Status;
+use tokio::task::yield_now;
 
 use super::ConsumeCall;
+use super::acknowledgements::{Acknowledgements, Received};
 use super::delivery::{Delivery, EMPTY_RESPONSE};
 use super::lanes::{Lanes, Reader};
 use super::limits::{
-    ACKS_PER_STEP, CONSUME_DRAIN_MS, SCARCE_WAIT_MICROS, SMALL_BYTES, TICK_MICROS, WITHDRAWN_STREAM_MICROS,
+    CONSUME_DRAIN_MS, EXHAUSTED_TICKS_MAX, LEASE_CHECK_MICROS, SCARCE_WAIT_MICROS, SMALL_BYTES, TICK_MICROS,
+    WITHDRAWN_STREAM_MICROS,
 };
 use super::membership::{Event, Membership};
 use super::memory::ConsumeMemory;
@@ -29,6 +30,7 @@ pub(super) struct Session {
     context: Privileged,
     options: Arc<Options>,
     call: ConsumeCall,
+    acknowledgements: Acknowledgements,
     membership: Membership,
     delivery: Delivery,
     /// The broker's shutdown waits until this is dropped.
@@ -40,6 +42,8 @@ pub(super) struct Session {
     tick_micros: u64,
     /// When records were last sent.
     sent_micros: u64,
+    /// For how many ticks the client has read nothing while no other group could get memory.
+    exhausted_ticks: u32,
     /// If the broker still redirects its clients at this time, the stream ends.
     redirect_micros: Option<u64>,
 }
@@ -53,7 +57,12 @@ struct Ending {
 impl Session {
     /// # Errors
     /// `Throttled`: there is no memory for another stream.
-    pub(super) fn new(context: Privileged, options: Options, call: ConsumeCall) -> Result<Session, Refusal> {
+    pub(super) fn new(
+        context: Privileged,
+        options: Options,
+        call: ConsumeCall,
+        acknowledgements: Acknowledgements,
+    ) -> Result<Session, Refusal> {
         let user = context.user_id();
         let name_bytes: usize =
             options.topics.iter().map(|topic| 2 * size_of::<String>() + topic.len()).sum();
@@ -74,6 +83,7 @@ impl Session {
             ending: None,
             tick_micros: now_micros + TICK_MICROS,
             sent_micros: 0,
+            exhausted_ticks: 0,
             redirect_micros: context
                 .views()
                 .redirects_clients()
@@ -81,6 +91,7 @@ impl Session {
             context,
             options,
             call,
+            acknowledgements,
         })
     }
 
@@ -104,18 +115,17 @@ impl Session {
             if !is_open || is_blocked {
                 wake_micros = wake_micros.min(self.yield_memory(now_micros));
             }
+            if !self.membership.has_lease(now_micros) {
+                wake_micros = wake_micros.min(now_micros + LEASE_CHECK_MICROS);
+            }
             tokio::select! {
-                request = self.call.requests.message(), if self.is_reading => {
-                    if self.take_requests(request) {
-                        self.context.end_step().await;
-                    }
-                }
+                () = self.acknowledgements.changed(), if self.is_reading => self.take_acknowledgements(),
                 () = self.delivery.lanes.finished() => {}
                 () = self.call.responses.reserve().map(drop), if has_more => {}
                 event = self.membership.next_event() => self.handle(event),
                 () = alarm.at(wake_micros) => self.tick(),
                 Ok(()) = self.draining.changed() => {}
-                () = self.call.responses.closed(), if self.is_reading => self.lose_client(),
+                () = self.call.responses.closed(), if self.is_reading => self.lose_client().await,
             }
         }
     }
@@ -152,6 +162,8 @@ impl Session {
         let bytes = response.as_ref().map_or(0, bytes::Bytes::len);
         if let Some(response) = response {
             self.sent_micros = now_micros;
+            self.exhausted_ticks = 0;
+            self.acknowledgements.allow(self.delivery.window.last_sequence());
             // This fails only if the client has gone, which the loop notices.
             let _ = self.call.responses.try_send(response);
         }
@@ -178,51 +190,24 @@ impl Session {
         u64::MAX
     }
 
-    /// Takes a request and those that have arrived behind it. Returns whether there may be more.
-    fn take_requests(&mut self, first: Result<Option<v1::ConsumeRequest>, Status>) -> bool {
-        self.take_request(first);
-        for _ in 0..ACKS_PER_STEP {
-            let next = self.is_reading.then(|| self.call.requests.message().now_or_never());
-            let Some(Some(next)) = next else { return false };
-            self.take_request(next);
+    fn take_acknowledgements(&mut self) {
+        let Received { done, end } = self.acknowledgements.take();
+        let now_micros = self.context.clock().micros();
+        let Delivery { window, positions, .. } = &mut self.delivery;
+        window.acknowledge(done, now_micros, |it| positions.acknowledge(it.partition, it.offset));
+
+        if let Some(outcome) = end {
+            self.is_reading = false;
+            self.end(outcome, DRAIN_MICROS);
         }
-        true
     }
 
-    fn take_request(&mut self, request: Result<Option<v1::ConsumeRequest>, Status>) {
-        let last = self.delivery.window.last_sequence();
-        let wrong = |field, why: &str| Err(partition_error(&invalid(field, why)));
-        let outcome = match request.map(|request| request.map(|request| request.message)) {
-            Ok(Some(Some(Message::Done(sequence)))) if sequence <= last => {
-                let Delivery { window, positions, .. } = &mut self.delivery;
-                let now_micros = self.context.clock().micros();
-                return window
-                    .acknowledge(sequence, now_micros, |it| positions.acknowledge(it.partition, it.offset));
-            }
-            Ok(Some(Some(Message::Done(sequence)))) => wrong(
-                "done",
-                &format!(
-                    "{sequence} is beyond {last}, the last sequence number of this stream: each stream begins at 1"
-                ),
-            ),
-            Ok(Some(Some(Message::Open(_)))) => {
-                wrong("message", "`open` is allowed only as the first message")
-            }
-            Ok(Some(None)) => wrong("message", "expected `done`"),
-            Ok(None) => Ok(()),
-            Err(status) => Err(problems::broken_request(status)),
-        };
-        self.is_reading = false;
-        self.end(outcome, DRAIN_MICROS);
-    }
+    /// The client has cancelled the call, or its connection is closed.
+    async fn lose_client(&mut self) {
+        // Its last acknowledgements may have arrived together with that.
+        yield_now().await;
+        self.take_acknowledgements();
 
-    /// The client has cancelled the call, or its connection is closed. Its last acknowledgements may not have been taken yet.
-    fn lose_client(&mut self) {
-        if let Some(request) = self.call.requests.message().now_or_never()
-            && self.take_requests(request)
-        {
-            return;
-        }
         self.is_reading = false;
         self.end(Ok(()), DRAIN_MICROS);
     }
@@ -257,8 +242,25 @@ impl Session {
             // A slow handler may leave responses unread for long. That harms nobody while there is enough memory.
             self.call.progress.renew();
         }
+        self.disconnect_if_hoarding();
         // If a response is still waiting, the client is not blocked.
         let _ = self.call.responses.try_send(EMPTY_RESPONSE);
+    }
+
+    /// Only closing the connection frees responses that its client does not read.
+    fn disconnect_if_hoarding(&mut self) {
+        let is_hoarding =
+            self.call.responses.capacity() == 0 && self.delivery.reader.account.starves_others();
+        self.exhausted_ticks = if is_hoarding { self.exhausted_ticks + 1 } else { 0 };
+
+        if self.exhausted_ticks == EXHAUSTED_TICKS_MAX {
+            tracing::warn!(
+                group = self.options.group.as_str(),
+                address = %self.context.address(),
+                "closing the connection of a consumer that does not read, because other groups need its memory"
+            );
+            self.call.connection.close();
+        }
     }
 
     fn check_timeouts(&self, now_micros: u64) -> Result<(), PartitionError> {

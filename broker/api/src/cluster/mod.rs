@@ -14,6 +14,7 @@ mod move_rate;
 mod moves;
 mod pending;
 mod problems;
+pub mod readiness;
 mod recover;
 mod remote_topics;
 mod removal;

@@ -24,6 +24,8 @@ pub(crate) struct GrpcConnection {
     early_preface: &'static [u8],
     /// What has yet to arrive of the client's own preface, which is then checked and dropped.
     late_preface: &'static [u8],
+    /// What has been read since the connection's task last had to wait.
+    read_in_turn: usize,
 }
 
 /// The accepted connections, each with the client that `register` creates for it.
@@ -40,6 +42,7 @@ pub(crate) fn incoming(
             has_begun: !preface.is_empty(),
             early_preface: preface,
             late_preface: preface,
+            read_in_turn: 0,
         }
     };
     ReceiverStream::new(connections).map(move |accepted| accepted.map(&wrap))
@@ -48,6 +51,35 @@ pub(crate) fn incoming(
 impl GrpcConnection {
     pub(crate) fn round_trip(&self) -> Duration {
         self.io.round_trip()
+    }
+
+    /// Reads what is left of a turn of `turn_bytes`, or else yields to the other tasks.
+    fn poll_turn(
+        &mut self,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+        turn_bytes: usize,
+    ) -> Poll<io::Result<()>> {
+        // Every `Pending` begins a new turn.
+        let before = std::mem::take(&mut self.read_in_turn);
+        if before >= turn_bytes {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+
+        let left = turn_bytes - before;
+        let filled = buf.filled().len();
+        if buf.remaining() <= left {
+            ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
+        } else {
+            let mut part = ReadBuf::new(buf.initialize_unfilled_to(left));
+            ready!(Pin::new(&mut self.io).poll_read(cx, &mut part))?;
+            let bytes = part.filled().len();
+            buf.advance(bytes);
+        }
+
+        self.read_in_turn = before + buf.filled().len() - filled;
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -74,6 +106,9 @@ impl AsyncRead for GrpcConnection {
             ready!(Pin::new(&mut this.io).poll_read(cx, &mut read))?;
             let rest = this.late_preface.strip_prefix(read.filled()).filter(|_| !read.filled().is_empty());
             this.late_preface = rest.ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
+        }
+        if let Some(turn_bytes) = this.client.turn_bytes() {
+            return this.poll_turn(cx, buf, turn_bytes);
         }
         ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
         // A Kafka client would take an HTTP/1 error for the length of a response, and allocate a gigabyte.

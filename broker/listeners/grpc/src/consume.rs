@@ -18,6 +18,7 @@ use tonic::codegen::http::HeaderMap;
 use tonic::{Request, Status, Streaming};
 
 use crate::call::{Reply, split, user_agent};
+use crate::limits::{CONNECTION_WINDOW_BYTES, TURNS_PER_WINDOW};
 use crate::own_body;
 use crate::status::{for_consumer, status};
 
@@ -35,11 +36,13 @@ pub(crate) fn consume(
     let Supervision { progress, connection } =
         request.extensions_mut().remove().expect("invariant: the row of this method is supervised");
     let (context, requests) = split(request);
+    connection
+        .limit_turns((context.sizing().window_bytes(CONNECTION_WINDOW_BYTES) / TURNS_PER_WINDOW) as usize);
 
     // One response waits here while the connection sends the one before it.
     let (responses, receiver) = mpsc::channel(1);
-    let call = ConsumeCall { requests, responses, progress, connection, user_agent };
-    let body = Responses { receiver, task: Some(tokio::spawn(serve(context, call))) };
+    let call = ConsumeCall { responses, progress, connection, user_agent };
+    let body = Responses { receiver, task: Some(tokio::spawn(serve(context, requests, call))) };
     Ok(own_body::with_body(tokio_stream::empty(), Body::new(body)))
 }
 

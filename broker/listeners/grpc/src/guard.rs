@@ -142,15 +142,13 @@ where
         // A stream stops reading when it likes, and would keep its client's turn meanwhile.
         let mut body =
             if may_last { body } else { Body::new(InSteps::new(body, context.turns(), context.address())) };
-        if let Some(method) = method
-            && head.headers.get(gzip::ENCODING).is_some_and(|encoding| encoding == "gzip")
-        {
+        if head.headers.get(gzip::ENCODING).is_some_and(|encoding| encoding == "gzip") {
             head.headers.remove(gzip::ENCODING);
             body = Body::new(Inflated::new(
                 body,
                 context.clone(),
                 Arc::clone(&sending),
-                method.request_bytes_max,
+                weight.inflated_bytes_max(),
             ));
         }
         let body = Measured::new(body, weight, Arc::clone(&slot), sending, Arc::clone(&next));

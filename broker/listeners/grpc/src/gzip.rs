@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Bytes, BytesMut};
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::budget::Progress;
+use caudal_broker_api::budget::{Progress, Sizes};
 use caudal_broker_api::errors::{Refusal, check_count, invalid};
 use caudal_proto::body::PREFIX_BYTES;
 use flate2::bufread::MultiGzDecoder;
@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::limits::{INLINE_GZIP_BYTES_MAX, INLINE_INFLATED_BYTES_MAX};
 use crate::status::status;
 
 pub(crate) const ENCODING: &str = "grpc-encoding";
@@ -39,6 +40,8 @@ impl Inflated {
         progress: Arc<Progress>,
         bytes_max: usize,
     ) -> Inflated {
+        // The memory of a message is counted only after its decompression, so that stops where no request could be served.
+        let bytes_max = bytes_max.min(Sizes::new(context.sizing()).largest_request);
         Inflated { body, context, progress, bytes_max, received: BytesMut::new(), inflating: JoinSet::new() }
     }
 
@@ -68,6 +71,13 @@ impl HttpBody for Inflated {
                 if message[0] != 1 {
                     return Poll::Ready(Some(Ok(Frame::data(message))));
                 }
+                if message.len() <= INLINE_GZIP_BYTES_MAX
+                    && let Ok(small) =
+                        inflate(&message[PREFIX_BYTES..], this.bytes_max.min(INLINE_INFLATED_BYTES_MAX))
+                {
+                    return Poll::Ready(Some(Ok(Frame::data(small))));
+                }
+
                 let (context, bytes_max) = (this.context.clone(), this.bytes_max);
                 let work = move || inflate(&message[PREFIX_BYTES..], bytes_max);
                 let pending = this.received.len();

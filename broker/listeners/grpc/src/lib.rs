@@ -15,12 +15,14 @@ mod call;
 mod connection;
 mod consume;
 mod counted;
+mod deadline;
 mod extensions;
 mod fetch;
 mod fetch_stream;
 mod groups;
 mod guard;
 mod gzip;
+mod health;
 mod in_order;
 mod in_steps;
 mod incoming;
@@ -59,11 +61,12 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
-use tonic_health::ServingStatus;
-use tonic_health::server::HealthReporter;
+use tonic_health::pb::health_server::HealthServer;
 
 pub use self::counted::METHODS;
+use self::deadline::WithDeadlines;
 pub use self::extensions::Extensions;
+use self::health::Readiness;
 use self::windows::LargeWindows;
 
 const STANDARD_SERVICES: [&str; 3] = [
@@ -119,13 +122,7 @@ async fn serve(
     hosts: Arc<[String]>,
     connections: Accepted,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    // Connections are accepted only once the broker is ready.
-    let (reporter, health) = tonic_health::server::health_reporter();
-    set_health(&reporter, ServingStatus::Serving).await;
-    let stopping = async {
-        context.stopping().await;
-        set_health(&reporter, ServingStatus::NotServing).await;
-    };
+    let health = HealthServer::new(Readiness(Arc::clone(&context)));
     let health = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
     let service = table::Router(health.prepare());
     let sizing = context.sizing();
@@ -144,23 +141,17 @@ async fn serve(
         _ => Some(accepted),
     });
     let near = server(sizing, limits::STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
-        near,
+        WithDeadlines(near),
         near_incoming,
-        stopping,
+        context.stopping(),
     );
     let distant = server(sizing, limits::LARGE_STREAM_WINDOW_BYTES).serve_with_incoming_shutdown(
-        distant,
+        WithDeadlines(distant),
         ReceiverStream::new(distant_incoming),
         context.stopping(),
     );
     tokio::try_join!(near, distant)?;
     Ok(())
-}
-
-async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
-    for service in table::SERVICES.iter().chain(&[""]) {
-        reporter.set_service_status(service, status).await;
-    }
 }
 
 /// The transport's settings; the limits have their reasons.
@@ -174,6 +165,7 @@ fn server(sizing: Sizing, stream_window_bytes: u32) -> Server {
         .http2_adaptive_window(Some(false))
         .http2_max_header_list_size(limits::HTTP2_HEADERS_BYTES_MAX)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
+        .http2_max_pending_accept_reset_streams(Some(limits::EARLY_RESETS_MAX))
         .http2_keepalive_interval(Some(ping))
         .http2_keepalive_timeout(Some(ping))
 }

@@ -81,6 +81,24 @@ pub const HTTP2_PING_MS: u64 = 20_000;
 /// Streams of one connection.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
 
+/// Streams of one connection that are cancelled before the broker has begun to serve them. One more closes the connection. While
+/// the broker pauses, the deadlines of all open calls may pass.
+pub const EARLY_RESETS_MAX: usize = STREAMS_PER_CONNECTION_MAX as usize;
+
+/// A connection with `Consume` streams yields after reading this fraction of its window, so that they take their
+/// acknowledgements. h2 closes a connection whose unread frames, at 256 bytes each, exceed half of its window. An acknowledgement
+/// has at least 16 bytes, so one turn uses at most half of that budget.
+pub const TURNS_PER_WINDOW: u32 = 64;
+
+/// How often a `Watch` of the health service checks the broker's readiness.
+pub const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A compressed message up to this size is decompressed on the shard's thread. Some clients compress every acknowledgement.
+pub const INLINE_GZIP_BYTES_MAX: usize = 1024;
+
+/// If such a message grows beyond this size, the reader pool decompresses it instead.
+pub const INLINE_INFLATED_BYTES_MAX: usize = 16 * 1024;
+
 /// How long a `Publish` that is written in part waits for a quota, unless its client's deadline ends it before.
 pub const PUBLISH_THROTTLED_MS: u64 = 5 * 60 * 1000;
 

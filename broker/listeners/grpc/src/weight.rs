@@ -8,8 +8,9 @@ use caudal_broker_api::errors::{Refusal, check_count};
 
 use super::shapes::{Listed, Part, SHAPES, ShapeId, Shapes, Taken};
 use crate::limits::{
-    LONG_FROM_BYTES, LONG_FROM_FIELDS, REQUEST_BYTES_MAX, REQUEST_FIELDS_MAX, SCRAM_MESSAGE_BYTES_MAX,
-    SHORT_MESSAGE_BYTES, STREAM_MESSAGE_FIELDS_MAX, TEXT_BYTES_MAX, WEIGHED_FROM_BYTES,
+    GRPC_MESSAGE_BYTES_MAX, LONG_FROM_BYTES, LONG_FROM_FIELDS, REQUEST_BYTES_MAX, REQUEST_FIELDS_MAX,
+    SCRAM_MESSAGE_BYTES_MAX, SHORT_MESSAGE_BYTES, SMALL_MESSAGE_BYTES_MAX, STREAM_MESSAGE_FIELDS_MAX,
+    TEXT_BYTES_MAX, WEIGHED_FROM_BYTES,
 };
 
 /// The capacity of a list relative to its elements: it doubles as it grows.
@@ -54,6 +55,16 @@ impl Weight {
     pub(crate) fn check_length(&self, bytes: usize) -> Result<(), Refusal> {
         check_count("request size in bytes", bytes, self.bytes_max)?;
         check_count("bytes of a login", if self.is_login { bytes } else { 0 }, SCRAM_MESSAGE_BYTES_MAX)
+    }
+
+    /// The largest message that is decompressed.
+    pub(crate) fn inflated_bytes_max(&self) -> usize {
+        match self.request {
+            _ if self.is_login => SCRAM_MESSAGE_BYTES_MAX,
+            Some(_) => self.bytes_max.min(GRPC_MESSAGE_BYTES_MAX),
+            // Health and reflection are not in the schema.
+            None => self.bytes_max.min(SMALL_MESSAGE_BYTES_MAX),
+        }
     }
 
     /// Begins a message of `bytes`. Small ones are not parsed.

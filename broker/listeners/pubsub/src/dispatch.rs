@@ -154,17 +154,7 @@ fn listed_ack_ids_max(request: &http::Request<Body>) -> usize {
 
 /// How long a call with this `grpc-timeout` may wait, so that its response still arrives in time.
 fn patience(timeout: &str) -> Option<Duration> {
-    let (number, unit) = timeout.split_at_checked(timeout.len().checked_sub(1)?)?;
-    let unit = match unit {
-        "H" => Duration::from_secs(3600),
-        "M" => Duration::from_secs(60),
-        "S" => Duration::from_secs(1),
-        "m" => Duration::from_millis(1),
-        "u" => Duration::from_micros(1),
-        "n" => Duration::from_nanos(1),
-        _ => return None,
-    };
-    let timeout = unit.checked_mul(number.parse().ok()?)?;
+    let timeout = caudal_broker_api::listener::parse_grpc_timeout(timeout)?;
     Some(timeout - (timeout / 4).min(Duration::from_millis(DEADLINE_MARGIN_MS)))
 }
 

@@ -101,6 +101,7 @@ async fn serve_connection(
         .max_frame_size(sizing.window_bytes(limits::FRAME_BYTES_MAX))
         .max_header_list_size(limits::HEADERS_BYTES_MAX)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
+        .max_pending_accept_reset_streams(limits::EARLY_RESETS_MAX)
         .keep_alive_interval(limits::PING_TIME)
         .keep_alive_timeout(limits::PING_TIME);
     let mut serving = pin!(builder.serve_connection(TokioIo::new(connection), service));

@@ -14,6 +14,7 @@ pub(crate) const BUFFER_BYTES: usize = 128 * 1024;
 // HTTP/2, as on the gRPC listener.
 pub(crate) const HEADERS_BYTES_MAX: u32 = 16 * 1024;
 pub(crate) const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
+pub(crate) const EARLY_RESETS_MAX: usize = STREAMS_PER_CONNECTION_MAX as usize;
 pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 pub(crate) const FRAME_BYTES_MAX: u32 = 256 * 1024;
 pub(crate) const PING_TIME: Duration = Duration::from_secs(20);
