@@ -1,11 +1,16 @@
 //! `Publish`, `Consume` and relayed group calls through one broker of three. `tests/streams/` adds a real load balancer.
 
+use std::time::Duration;
+
 use caudal_harness::suite::size;
 use caudal_harness::{Cluster, Fixture, wait};
 use caudal_proto::v1::{self, ConsumeOpen};
 use caudal_tests::access::{GROUP, Grpc, PASSWORD, Secured, TOPIC, on_topic, reason};
 use caudal_tests::stream_service::{committed, numbered, numbers, reading, sized};
 use tonic::Code;
+
+/// What a coordinator logs when it has not waited for a session to expire.
+const REMOVED: &str = "removed the consumers of a broker that has exited";
 
 /// A cluster, the position of the group's coordinator, and clients of the two other brokers.
 async fn start() -> (Cluster, usize, [Grpc; 2]) {
@@ -63,8 +68,79 @@ async fn a_broker_that_was_frozen_sends_nothing_of_a_partition_that_has_moved() 
     let mut second = other.consume(reading(0)).await;
     assert_eq!(numbers(&second.handle(60).await), Vec::from_iter(0..60));
 
+    assert!(!cluster.brokers[coordinator].log().contains(REMOVED), "a frozen broker has not exited");
+
     frozen.go_on().unwrap();
     assert_eq!(first.error().await.code(), Code::Unavailable);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_partitions_of_a_crashed_broker_move_without_waiting_for_the_session() {
+    // The broker of the stream is the coordinator too, or is another one.
+    for step in [0, 1] {
+        let (mut cluster, coordinator, [_, other]) = start().await;
+        let crashing = (coordinator + step) % 3;
+        let mut survivor = other.consume(reading(0)).await;
+        let survivor_id = other.wait_for_members(1).await.members.remove(0).member_id;
+        let _lost = Grpc::over(cluster.brokers[crashing].channel()).consume(reading(100)).await;
+        other.wait_for_members(2).await;
+        other.publish_numbers(0..60).await;
+
+        cluster.brokers[crashing].kill().unwrap();
+        assert_eq!(numbers(&survivor.handle(60).await), Vec::from_iter(0..60));
+
+        let logs = || String::from_iter(cluster.brokers.iter().map(|broker| broker.log()));
+        wait::until("no session has had to expire", || wait::contains(logs(), REMOVED));
+        assert_eq!(other.wait_for_members(1).await.members[0].member_id, survivor_id);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_deadlines_at_a_paused_leader_fail_no_call_of_another_client() {
+    let cluster = Fixture::new().topic(format!("{TOPIC} -p 1 -r 1")).cluster(3);
+    let leader = cluster.leader(TOPIC, 0);
+    let entry = &cluster.brokers[(leader + 1) % 3];
+    let patient = Grpc::over(entry.channel());
+    let hasty = Grpc::over(entry.channel()).with("grpc-timeout", "200m");
+    patient.publish_numbers(0..1).await;
+
+    cluster.brokers[leader].pause().unwrap();
+    let publish = |client: &Grpc| {
+        let client = client.clone();
+        tokio::spawn(async move { client.publish(TOPIC, vec![numbered(1)]).await })
+    };
+    let waiting = Vec::from_iter((0..15).map(|_| publish(&patient)));
+    for expiring in Vec::from_iter((0..60).map(|_| publish(&hasty))) {
+        expiring.await.unwrap().unwrap_err();
+    }
+    wait::pause_async(Duration::from_millis(300)).await;
+    cluster.brokers[leader].go_on().unwrap();
+
+    for call in waiting {
+        call.await.unwrap().unwrap();
+    }
+}
+
+/// The leader holds the second write for 10 s, until the first one is within the quota.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_relayed_write_outlives_its_caller() {
+    let secured = Secured::start(2, &[]);
+    secured.create_topic("single -p 1 -r 1");
+    let write = v1::AccessRule { name: "single".into(), ..on_topic(v1::Operation::Write) };
+    secured.user("ann", &[write]).await;
+    let quota = v1::UserChange { produce_bytes_per_second: Some(30_000), ..Default::default() };
+    secured.alter("ann", quota).await;
+
+    let leader = secured.leader("single", 0);
+    let ann = secured.basic(1 - leader, "ann", PASSWORD);
+    ann.publish("single", vec![sized(330_000)]).await.unwrap();
+    ann.with("grpc-timeout", "3S").publish("single", vec![numbered(1)]).await.unwrap_err();
+
+    wait::until_async("the write is stored", async || {
+        let ends = secured.operator_at(leader).ends(&caudal_tests::api::named("single"), &[0]).await;
+        wait::equal(ends, [Ok(2)])
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

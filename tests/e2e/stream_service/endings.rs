@@ -149,3 +149,20 @@ async fn a_shutdown_awaits_acknowledgements_and_commits_them() {
     broker.wait_until_usable();
     assert_eq!(Grpc::over(broker.channel()).group_state().await, (5, 0));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_broker_removes_the_members_that_it_held_before_its_crash() {
+    let (mut broker, client) = start("-p 1");
+    client.publish_numbers(0..1).await;
+    let mut consumer = client.consume(reading(0)).await;
+    consumer.take(1).await;
+
+    broker.kill().unwrap();
+    broker.restart().unwrap();
+    broker.wait_until_usable();
+
+    let mut again = Grpc::over(broker.channel()).consume(reading(0)).await;
+    assert_eq!(numbers(&again.handle(1).await), [0]);
+    wait::until("no session has had to expire", || wait::contains(broker.log(), "a broker that has exited"));
+    again.assert_idle().await;
+}

@@ -58,11 +58,12 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(context: Privileged, options: Arc<Options>) -> Membership {
-        // As in Kafka, the id begins with the client's name.
+        // As in Kafka, the id begins with the client's name. By its end, the coordinator recognizes it after a crash.
         let name: String = options.client_id.chars().take_while(|it| !it.is_whitespace()).collect();
         let random = uuid::Uuid::new_v4().as_u64_pair().1;
+        let host = context.member_host();
         Membership {
-            member_id: format!("{}-{random:016x}", if name.is_empty() { "consumer" } else { &name }),
+            member_id: format!("{}-{random:016x}{host}", if name.is_empty() { "consumer" } else { &name }),
             epoch: 0,
             is_lost: false,
             heard_micros: context.clock().micros(),
@@ -80,7 +81,14 @@ impl Membership {
 
     /// Whether no other member can have been given its partitions.
     pub(super) fn has_lease(&self, now_micros: u64) -> bool {
-        !self.is_lost && now_micros < self.heard_micros + LEASE_MICROS
+        !self.is_lost && now_micros < self.heard_micros + LEASE_MICROS && self.is_coordinator_up()
+    }
+
+    /// A coordinator that has lost its connections to this broker may conclude that it has crashed, and remove its members.
+    fn is_coordinator_up(&self) -> bool {
+        let views = self.context.views();
+        let home = views.catalog().coordinator_partition(self.options.group.as_str());
+        home.and_then(|home| views.leader(home).0).is_some_and(|node| views.is_up(node))
     }
 
     pub(super) fn is_lost(&self) -> bool {

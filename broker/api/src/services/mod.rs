@@ -4,6 +4,7 @@
 
 mod access;
 mod audit_topic;
+mod orphans;
 mod outages;
 mod schema_export;
 mod schema_follower;
@@ -21,8 +22,8 @@ pub use self::access::run as audit;
 use crate::RequestContext;
 
 /// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups and
-/// queues, follows and exports the schema registry, samples the statistics, watches for outages and reloads the secrets of
-/// webhooks.
+/// queues, follows and exports the schema registry, samples the statistics, watches for outages, removes the consumers of
+/// crashed brokers and reloads the secrets of webhooks.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let slots = Arc::clone(&context.slots);
@@ -32,6 +33,7 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
         tasks.spawn(webhooks::watch(context.clone()));
         tasks.spawn(schema_follower::run(context.as_broker()));
         tasks.spawn(schema_export::run(context.as_broker()));
+        tasks.spawn(orphans::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));
         tasks.spawn(statistics::run(context.as_broker()));
     }

@@ -78,6 +78,16 @@ pub struct Directory {
     kafka: Mutex<BTreeMap<NodeId, KafkaListener>>,
     /// The processes of members that have connected to this one, newest first.
     boots: Mutex<VecDeque<Uuid>>,
+    processes: Mutex<BTreeMap<NodeId, Processes>>,
+}
+
+/// The boot ids of another broker's last two processes.
+#[derive(Debug, Default)]
+struct Processes {
+    latest: Option<Uuid>,
+    /// Since its last hello, all control connections of `latest` have closed, and its address has refused a new one.
+    has_exited: bool,
+    previous: Option<Uuid>,
 }
 
 #[derive(Debug)]
@@ -112,6 +122,7 @@ impl Directory {
             new_addresses: Mutex::default(),
             kafka: Mutex::default(),
             boots: Mutex::default(),
+            processes: Mutex::default(),
         }
     }
 
@@ -141,10 +152,33 @@ impl Directory {
         self.kafka.lock().get(&node).is_some_and(|it| it.follower_fetching && !it.address.is_empty())
     }
 
-    /// Stores what a member reports about its Kafka listener.
+    /// Stores what a member reports about its process and its Kafka listener.
     pub(super) fn note_hello(&self, node: NodeId, hello: &Hello) {
         let (address, follower_fetching) = (hello.kafka_address.clone(), hello.follower_fetching);
         self.kafka.lock().insert(node, KafkaListener { address, follower_fetching });
+
+        let boot = Uuid::from_slice(&hello.boot_id).ok();
+        let mut all = self.processes.lock();
+        let processes = all.entry(node).or_default();
+        if processes.latest != boot {
+            processes.previous = std::mem::replace(&mut processes.latest, boot);
+        }
+        processes.has_exited = false;
+    }
+
+    pub(super) fn note_exit(&self, node: NodeId) {
+        self.processes.lock().entry(node).or_default().has_exited = true;
+    }
+
+    /// The latest processes of other brokers that are known to have exited, with their boot ids. One that is merely silent may
+    /// still run, and is not among them.
+    pub fn exited_processes(&self) -> Vec<(NodeId, Uuid)> {
+        let mut exited = Vec::new();
+        for (node, processes) in self.processes.lock().iter() {
+            let latest = processes.latest.filter(|_| processes.has_exited);
+            exited.extend(processes.previous.into_iter().chain(latest).map(|boot| (*node, boot)));
+        }
+        exited
     }
 
     /// Whether a member has sent a hello since this process started.

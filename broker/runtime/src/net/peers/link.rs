@@ -58,8 +58,9 @@ impl Route {
             Err(error) => {
                 if let GreetError::Connect { source, .. } = &error
                     && source.kind() == io::ErrorKind::ConnectionRefused
+                    && transport.liveness.refused(*to)
                 {
-                    transport.liveness.refused(*to);
+                    directory.note_exit(*to);
                 }
                 self.note_trouble(transport, error.to_string());
                 if let GreetError::Removed { .. } = &error {

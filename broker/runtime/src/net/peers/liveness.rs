@@ -189,12 +189,14 @@ impl Liveness {
         table.hung = nodes;
     }
 
-    /// Called when a broker's address refuses connections.
-    pub(super) fn refused(&self, node: NodeId) {
+    /// Called when a broker's address refuses connections. Returns whether that means that its process has exited.
+    pub(super) fn refused(&self, node: NodeId) -> bool {
         let mut table = self.table();
-        if table.peers.get(&node).is_some_and(|peer| peer.streams.is_empty()) {
+        let has_exited = table.peers.get(&node).is_some_and(|peer| peer.streams.is_empty());
+        if has_exited {
             self.down(&mut table, node, "it refuses connections");
         }
+        has_exited
     }
 
     fn ended(&self, node: NodeId, boot: Uuid) {
