@@ -54,6 +54,7 @@ fn catalog() -> Catalog {
         partitions: (number * 100..).take(100).map(nodes).collect(),
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
         values: Default::default(),
     };
     let mut catalog = Catalog::default();

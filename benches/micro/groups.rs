@@ -36,6 +36,7 @@ fn catalog() -> Catalog {
         values: TopicValues::default(),
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
     };
     catalog.apply(Command::CreateTopics { topics: (0..10).map(topic).collect(), if_not_exists: false });
     catalog

@@ -22,7 +22,8 @@ pub const COPIES_CONFIG: [(&str, &str); 4] = [
     ("retention.bytes", "-1"),
 ];
 
-const REDRIVEN_SUFFIX: &str = ".redriven";
+/// The end of the name of every [`redriven_topic`].
+pub const REDRIVEN_SUFFIX: &str = ".redriven";
 
 /// The dead letter topic of a queue that names none.
 pub fn default_dead_letter_topic(queue: &str) -> String {

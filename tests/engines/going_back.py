@@ -2,12 +2,13 @@
 
 `accounts` is compacted and has Caudal's own settings. `orders` has a trimmed start, an aborted transaction, and values that Kafka would
 reject. `history` and `expired` have old timestamps, but only the retention of `history` is raised. `plans.replica` has future timestamps, and
-a name that MirrorMaker skips by default, as has the group `connect-sink`.
+a name that MirrorMaker skips by default, as has the group `connect-sink`. `legacy` has records that its current settings reject.
 """
 
 import json
 import os
 import re
+import shlex
 import subprocess
 import textwrap
 import time
@@ -41,6 +42,7 @@ SETTINGS = {
     "plans.replica": ({"message.timestamp.after.max.ms": str(2 * YEAR_MS)}, {"message.timestamp.type": "LogAppendTime"}),
 }
 KEPT = ("accounts", "orders", "history", "plans.replica")
+LEGACY = "legacy"
 KAFKA = {"log.retention.check.interval.ms": 500, "log.initial.task.delay.ms": 0}
 
 
@@ -99,10 +101,42 @@ def write(caudal: Cluster) -> None:
     caudal.must("consume", "orders", "-g", "lagging", "-n", str(READ_BY_LAGGING))
 
 
-def check_old_timestamps(caudal: Cluster, directory: Path) -> None:
+def write_legacy(caudal: Cluster) -> None:
+    """A record without a key, a large one and one from the future, followed by settings that reject each."""
+    caudal.must("topic", "create", LEGACY, "-p", "1", "-r", "3", "-c", f"message.timestamp.after.max.ms={2 * YEAR_MS}")
+    producer = Producer({"bootstrap.servers": caudal.addresses("kafka")})
+    producer.produce(LEGACY, "no key")
+    producer.produce(LEGACY, "x" * 100_000, key="large")
+    producer.produce(LEGACY, "future", key="future", timestamp=LAST_YEAR + 2 * YEAR_MS)
+    producer.flush(PATIENCE)
+
+    rejecting = {"cleanup.policy": "compact", "max.message.bytes": "50000", "message.timestamp.after.max.ms": "3600000"}
+    caudal.must("topic", "alter", "--yes", LEGACY, *flags("--set", rejecting))
+
+
+def cli_variables(caudal: Cluster, directory: Path) -> dict[str, str]:
+    """The environment in which the guide's `caudal` is the binary under test."""
     (directory / "bin").mkdir()
     (directory / "bin/caudal").symlink_to(Path(caudal.binary).resolve())
-    done = run_block("strftime", directory, PATH=f"{directory}/bin:{os.environ['PATH']}", CAUDAL_BROKERS=caudal.address, TZ="UTC")
+    return {"PATH": f"{directory}/bin:{os.environ['PATH']}", "CAUDAL_BROKERS": caudal.address, "TZ": "UTC"}
+
+
+def apply_remedies(caudal: Cluster, directory: Path, variables: dict[str, str]) -> None:
+    found = run_block("keyless", directory, LEGACY, *SETTINGS, **variables)
+    commands = [shlex.split(line, comments=True) for line in found.stdout.splitlines()]
+    check("the guide finds each record that Kafka would reject", (found.returncode, [command[3] for command in commands]), (0, [LEGACY] * 3))
+    for command in commands:
+        caudal.must(*command[1:])
+
+
+def check_legacy(programs: Programs, source: str, target: str) -> None:
+    wait_until("Kafka has the records that the old settings would reject", lambda: records(target, LEGACY) == records(source, LEGACY))
+    check("those are three", len(records(target, LEGACY)), 3)
+    output(*config_tool(programs, target, LEGACY), "--alter", "--add-config", "cleanup.policy=compact,max.message.bytes=50000")
+
+
+def check_old_timestamps(directory: Path, variables: dict[str, str]) -> None:
+    done = run_block("strftime", directory, **variables)
     check("the guide finds the oldest date", (done.returncode, done.stdout[:10]), (0, time.strftime("%F", time.gmtime(LAST_YEAR // 1000))))
 
 
@@ -171,7 +205,7 @@ def check_comparison(source: str, target: str, directory: Path) -> None:
 
 def check_topics(source: str, target: str, directory: Path) -> None:
     admin = AdminClient({"bootstrap.servers": target})
-    wait_until("Kafka has every topic", lambda: set(SETTINGS) - Topics(target).names(), set())
+    wait_until("Kafka has every topic", lambda: {*SETTINGS, LEGACY} - Topics(target).names(), set())
     expected = {topic: copied for topic, (copied, _) in SETTINGS.items()}
     check("they have exactly the settings that Kafka supports", {topic: overrides(admin, topic) for topic in SETTINGS}, expected)
 
@@ -292,13 +326,17 @@ def configure(caudal: Cluster, directory: Path) -> None:
 def run(caudal: Cluster, programs: Programs) -> None:
     write(caudal)
     check("no transaction is open", caudal.json("transaction", "list")["transactions"], [])
-    check_old_timestamps(caudal, programs.directory)
+    write_legacy(caudal)
+    variables = cli_variables(caudal, programs.directory)
+    check_old_timestamps(programs.directory, variables)
+    apply_remedies(caudal, programs.directory, variables)
     check_schemas(caudal, programs.directory)
 
     kafka = Apache(programs, "kafka", KAFKA)
     mirror = start_mirror(programs, caudal.addresses("kafka"), kafka.bootstrap)
     check_topics(caudal.addresses("kafka"), kafka.bootstrap, programs.directory)
     check_groups(kafka.bootstrap)
+    check_legacy(programs, caudal.addresses("kafka"), kafka.bootstrap)
     mirror.stop()
     check_comparison(caudal.addresses("kafka"), kafka.bootstrap, programs.directory)
     check_restored_retention(programs, kafka.bootstrap)

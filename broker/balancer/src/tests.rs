@@ -69,6 +69,7 @@ impl World {
             partitions,
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
             values: Default::default(),
         };
         world.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });

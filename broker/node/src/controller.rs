@@ -190,6 +190,7 @@ mod tests {
             values: Default::default(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         let found = Command::Found { members: (1..=4).map(member).collect() };
         let mut catalog = Catalog::default();

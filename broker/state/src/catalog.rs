@@ -8,6 +8,7 @@
 //! * `apply.rs`: applies a command (`cluster.rs`: brokers; `moves.rs`: the placement of replicas);
 //! * `balancer.rs`: plans and applies the requests and commands of the balancer (`throttles.rs`: Kafka's throttles);
 //! * `annotations.rs`: named values that are stored with topics;
+//! * `collisions.rs`: topic names that differ only in `.` and `_`;
 //! * `groups.rs`: the topic that holds consumer groups;
 //! * `schemas.rs`: the topic of the schema registry;
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
@@ -37,6 +38,7 @@ mod apply;
 mod balancer;
 mod bounds;
 mod cluster;
+mod collisions;
 mod groups;
 mod items;
 mod leftovers;

@@ -177,6 +177,7 @@ mod tests {
             values: TopicValues::default(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         let (uuid, address) = (uuid::Uuid::from_u128(1), String::new());
         let peer_address = address.clone();

@@ -93,6 +93,8 @@ pub struct TopicSpec {
     pub pinned: bool,
     /// See [`Topic::has_default_replicas`](crate::Topic::has_default_replicas). From format level 5.
     pub has_default_replicas: bool,
+    /// Whether it is rejected if a topic with a colliding name exists by now. From format level 5.
+    pub rejects_collision: bool,
     pub values: Values,
 }
 

@@ -15,6 +15,9 @@ pub const POSTPONING_LEVEL: u32 = 5;
 /// The level from which a new topic records that nobody has chosen its replication factor.
 pub(crate) const DEFAULT_REPLICAS_LEVEL: u32 = 5;
 
+/// The level from which a creation checks for colliding names again when it is applied.
+pub(crate) const COLLISIONS_LEVEL: u32 = 5;
+
 /// The level from which a recovery can give up damaged entries, because the other brokers then keep their logs for it.
 pub(crate) const LENDERS_LEVEL: u32 = 5;
 

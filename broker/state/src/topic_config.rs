@@ -229,13 +229,23 @@ impl TopicConfig {
         config.has_built_in_retention = retention.is_none_or(|it| it.source == ConfigSource::Default);
         tiering::check(&config)?;
         key_index::check(&config)?;
-        let CompactionConfig { min_lag_ms, max_lag_ms, .. } = config.compaction;
-        if config.compacts && min_lag_ms > max_lag_ms {
-            let why = format!("it must not exceed max.compaction.lag.ms={max_lag_ms}");
-            return Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why));
+        if config.compacts {
+            config.check_lags()?;
         }
         config.validation.check()?;
         Ok(config)
+    }
+
+    /// Kafka rejects contradictory lags even without compaction. Stored topics and their copies may have them, so without
+    /// compaction this is checked only for a request that [sets one](sets_lag).
+    pub(super) fn check_lags(&self) -> Result<(), Refusal> {
+        let CompactionConfig { min_lag_ms, max_lag_ms, .. } = self.compaction;
+        if min_lag_ms <= max_lag_ms {
+            return Ok(());
+        }
+
+        let why = format!("it must not exceed {}={max_lag_ms}", keys::MAX_COMPACTION_LAG);
+        Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why))
     }
 
     /// Whether the time limit of the topic with this name spares the records that queues still need (ADR 100). A queue's own
@@ -259,6 +269,16 @@ impl TopicConfig {
     pub fn takes_newest(&self, timestamp_ms: i64, latest_ms: i64) -> bool {
         self.append_time || timestamp_ms <= latest_ms.saturating_add(self.timestamp_after_ms)
     }
+}
+
+/// Whether the settings of a request include a compaction lag.
+pub(super) fn sets_lag(set: &BTreeMap<String, String>) -> bool {
+    set.contains_key(keys::MIN_COMPACTION_LAG) || set.contains_key(keys::MAX_COMPACTION_LAG)
+}
+
+/// Whether the settings of a new topic put it in import mode, so that it is the copy of an existing one.
+pub(super) fn is_import(set: &BTreeMap<String, String>) -> bool {
+    set.get(IMPORT_SOURCE).is_some_and(|source| !source.trim().is_empty())
 }
 
 /// Checks `min.insync.replicas` against the number of replicas: a majority acknowledges, and more can never be required.

@@ -90,6 +90,7 @@ fn commands() -> Vec<Command> {
         values: Default::default(),
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
     };
     vec![
         Command::Found { members: vec![member(1), member(2)] },

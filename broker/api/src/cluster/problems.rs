@@ -26,6 +26,7 @@ impl RequestContext {
             let status = stats.iter().find_map(|shard| shard.balancer.clone()).unwrap_or_default();
             waits::report(self.node(), &self.views, &status, &mut response);
             response.warnings.extend(single_voter(self));
+            response.warnings.extend(name_collisions(self));
         }
         if !own {
             super::demotions::report(self, &mut response);
@@ -52,6 +53,23 @@ fn single_voter(context: &RequestContext) -> Option<v1::Problem> {
              the failure of any one"
         ),
     })
+}
+
+/// The controller's warnings about topics whose names differ only in `.` and `_`.
+fn name_collisions(context: &RequestContext) -> Vec<v1::Problem> {
+    let warning = |names: Vec<&str>| {
+        v1::Problem {
+        node_id: context.node(),
+        kind: "name-collision".to_owned(),
+        subject: names.join(" and "),
+        text: "these topic names differ only in '.' and '_', so a Java consumer or MirrorMaker fails if it reads more \
+               than one of them, and Kafka accepts only one: keep one, and move the clients of the others to new topics"
+            .to_owned(),
+    }
+    };
+
+    let catalog = context.views.catalog();
+    catalog.colliding_names().into_iter().take(PROBLEMS_TOLD_MAX).map(warning).collect()
 }
 
 /// The problems of this broker.

@@ -223,6 +223,7 @@ mod tests {
             values: Default::default(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         }];
         catalog.apply(Command::CreateTopics { topics, if_not_exists: false });
         views.set_catalog(Arc::new(catalog));

@@ -81,6 +81,7 @@ fn cluster_views(id: PartitionId, node: NodeId) -> Views {
         partitions,
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
         values: Default::default(),
     };
     catalog.apply(Command::Found { members: (1..=4).map(member).collect() });
@@ -283,6 +284,7 @@ fn the_word_of_a_leader_is_kept_before_its_topic_is_known_and_goes_with_it() {
         values: TopicValues::new(),
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
     };
     let mut catalog = Catalog::default();
     views.set_catalog(Arc::new(catalog.clone()));

@@ -107,6 +107,9 @@ impl Catalog {
             let why = format!("{} is or was used by another topic: generate a new id", spec.id);
             return Err(Refusal::InvalidArgument { field: "topic id".to_owned(), why });
         }
+        if spec.rejects_collision {
+            self.check_collision(&spec.name)?;
+        }
         let internal = spec.id.is_managed();
         if !internal {
             self.check_room(&spec.partitions)?;

@@ -32,6 +32,7 @@ impl Catalog {
             values: Values::new(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         Some(Command::CreateTopics { topics: vec![topic], if_not_exists: true })
     }

@@ -71,6 +71,7 @@ mod tests {
             values: BTreeMap::new(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         Command::CreateTopics { topics: vec![topic], if_not_exists: false }
     }

@@ -9,6 +9,7 @@ use caudal_proto::name::TopicName;
 use super::Catalog;
 use super::apply::{altered, changes, existing};
 use super::bounds::{Room, Takers, check_growth, check_partitions, check_replicas};
+use super::collisions::{self, NewNames};
 use super::items::{Item, Items, cut, gather, too_many, twice};
 use crate::balancing::MoveReason;
 use crate::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
@@ -20,7 +21,7 @@ use crate::request::{
     TopicAlteration,
 };
 use crate::topic::Topic;
-use crate::topic_config::{self, ConfigSource, ConfigValue, TopicConfig, key_index};
+use crate::topic_config::{self, ConfigSource, ConfigValue, TopicConfig, is_import, key_index, sets_lag};
 use crate::topic_defaults::TopicDefaults;
 
 impl Catalog {
@@ -99,6 +100,7 @@ impl Catalog {
         let twice = twice(topics.iter().map(|topic| topic.name.as_str()));
         let too_many = too_many(topics.len());
         let mut room = self.room(takers);
+        let mut new_names = NewNames::default();
         let mut plan_one = |topic: NewTopic| {
             if let Some(refusal) = too_many.clone().or_else(|| twice.get(&topic.name).cloned()) {
                 return Item::from(refusal);
@@ -107,14 +109,32 @@ impl Catalog {
                 && topic.chosen.is_empty()
                 && !topic.id.is_managed()
                 && self.level_in_use() >= crate::level::DEFAULT_REPLICAS_LEVEL;
-            match self.plan_creation(topic, if_not_exists, defaults, &mut room) {
+            let checks_lags = sets_lag(&topic.configs) && !is_import(&topic.configs);
+            let checks_name = collisions::is_checked(&topic);
+            let rejects_collision = checks_name && self.level_in_use() >= crate::level::COLLISIONS_LEVEL;
+
+            // These checks are not in `plan_creation`, which also recovers existing topics from the remote store.
+            let planned = self.plan_creation(topic, if_not_exists, defaults, &mut room).and_then(|item| {
+                let Item::Part(spec) = &item else { return Ok(item) };
+                if checks_lags {
+                    TopicConfig::from_values(&spec.values)?.check_lags()?;
+                }
+                if checks_name {
+                    self.check_collision(&spec.name)?;
+                    new_names.add(&spec.name)?;
+                }
+                Ok(item)
+            });
+            match planned {
                 Ok(Item::Part(spec)) if validate_only => Item::Known(Ok(CreatedTopic {
                     id: spec.id,
                     partitions: spec.partitions.len() as i32,
                     replicas: spec.partitions.first().map_or(0, Vec::len) as i32,
                     existed: false,
                 })),
-                Ok(Item::Part(spec)) => Item::Part(TopicSpec { has_default_replicas, ..spec }),
+                Ok(Item::Part(spec)) => {
+                    Item::Part(TopicSpec { has_default_replicas, rejects_collision, ..spec })
+                }
                 Ok(item) => item,
                 Err(refusal) => Item::from(refusal),
             }
@@ -154,6 +174,7 @@ impl Catalog {
             partitions,
             pinned,
             has_default_replicas: false,
+            rejects_collision: false,
             values,
         }))
     }
@@ -225,6 +246,9 @@ impl Catalog {
         let after = altered(&topic.values, &values);
         key_index::check_level(&after, self.level_in_use())?;
         let config = TopicConfig::from_values(&after)?;
+        if sets_lag(&wanted.set) {
+            config.check_lags()?;
+        }
         topic_config::tiering::check_change(topic, &config)?;
         key_index::check_change(topic, &config)?;
         if !topic.config.tiering.enabled {

@@ -171,6 +171,7 @@ mod tests {
             values: Values::new(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
         id

@@ -18,6 +18,7 @@ mod annotations;
 mod bad_input;
 mod balancer;
 mod cluster;
+mod collisions;
 mod configuration;
 mod groups;
 mod ids;

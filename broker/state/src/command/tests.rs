@@ -31,6 +31,7 @@ fn one_of_each() -> Vec<Command> {
         values,
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
     };
     let alteration = Alteration {
         id: id(8),

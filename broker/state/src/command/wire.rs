@@ -8,7 +8,9 @@ use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, Top
 use crate::access::wire::WireAccessChange;
 use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
-use crate::level::{DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL, KEY_SETTINGS_LEVEL, LENDERS_LEVEL};
+use crate::level::{
+    COLLISIONS_LEVEL, DEFAULT_REPLICAS_LEVEL, FLOOR_LEVEL, KEY_SETTINGS_LEVEL, LENDERS_LEVEL,
+};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::remote::{RemoteChange, Takeover};
@@ -139,6 +141,8 @@ struct WireTopic {
     term_floor: u64,
     #[prost(bool, tag = "10")]
     has_default_replicas: bool,
+    #[prost(bool, tag = "11")]
+    rejects_collision: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -239,6 +243,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
         }
         Command::AddPartitions(growth) => WireKind::AddPartitions(WireTopic {
             has_default_replicas: false,
+            rejects_collision: false,
             id: write_id(growth.id),
             name: growth.name.clone(),
             partitions: write_nodes(&growth.partitions),
@@ -291,6 +296,9 @@ fn level_of(command: &Command) -> u32 {
     match command {
         Command::CreateTopics { topics, .. } if topics.iter().any(|it| it.has_default_replicas) => {
             DEFAULT_REPLICAS_LEVEL
+        }
+        Command::CreateTopics { topics, .. } if topics.iter().any(|it| it.rejects_collision) => {
+            COLLISIONS_LEVEL
         }
         Command::Recover(spec) if !spec.lenders.is_empty() => LENDERS_LEVEL,
         _ if has_key_setting(command) => KEY_SETTINGS_LEVEL,
@@ -453,6 +461,7 @@ fn write_spec(spec: &TopicSpec) -> WireTopic {
         from: None,
         pinned: spec.pinned,
         has_default_replicas: spec.has_default_replicas,
+        rejects_collision: spec.rejects_collision,
         term_floor: 0,
         id: write_id(spec.id),
         name: spec.name.clone(),
@@ -468,6 +477,7 @@ fn read_spec(topic: WireTopic) -> Result<TopicSpec, CommandError> {
         partitions: read_placed(topic.partitions)?,
         pinned: topic.pinned,
         has_default_replicas: topic.has_default_replicas,
+        rejects_collision: topic.rejects_collision,
         values: read_values(topic.values).ok_or(VALUES)?,
     })
 }
@@ -476,6 +486,7 @@ fn write_alteration(alteration: &Alteration) -> WireTopic {
     let write = |(key, value): &(String, Option<_>)| WireValue::new(key, value.as_ref());
     WireTopic {
         has_default_replicas: false,
+        rejects_collision: false,
         from: None,
         pinned: false,
         term_floor: alteration.term_floor.0,

@@ -106,6 +106,7 @@ impl Coordinator {
             values: TopicValues::default(),
             pinned: false,
             has_default_replicas: false,
+            rejects_collision: false,
         };
         self.catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
     }

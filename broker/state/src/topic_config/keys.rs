@@ -123,6 +123,7 @@ pub(crate) const LEADER_THROTTLED: &str = "leader.replication.throttled.replicas
 pub(crate) const FOLLOWER_THROTTLED: &str = "follower.replication.throttled.replicas";
 pub const IMPORT_SOURCE: &str = "import.source";
 pub(super) const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
+pub(super) const MAX_COMPACTION_LAG: &str = "max.compaction.lag.ms";
 pub(super) const PACED: &str = "paced";
 /// The longest ratio that is stored as it was written.
 const RATIO_BYTES_MAX: usize = 32;
@@ -278,7 +279,7 @@ pub static KEYS: &[TopicKey] = &[
         "With compaction, the minimum time from the append of a record until it is cleaned.",
     ),
     acts_where_set(
-        "max.compaction.lag.ms",
+        MAX_COMPACTION_LAG,
         "9223372036854775807",
         Accepts::Integer(1, i64::MAX),
         |config, ms| config.compaction.max_lag_ms = ms,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use caudal_client::Client;
-use caudal_client::administration::topics::{ConfigSource, NewTopic, TopicAlteration};
+use caudal_client::administration::topics::{ConfigSource, TopicAlteration};
 use tokio::sync::Semaphore;
 
 use super::Error;
@@ -350,13 +350,10 @@ pub(super) fn resume(source: &str) -> String {
 
 /// Asks the cluster whether it accepts the topic's name, replication factor and settings.
 async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_client::Error> {
-    let TargetSpec { name, partitions, replicas, config, .. } = spec.clone();
-    let mut topic = NewTopic::new(name).partitions(partitions);
-    (topic.replicas, topic.configs) = (replicas, config);
     let options = caudal_client::administration::topics::CreateOptions::default()
         .validate_only(true)
         .if_not_exists(true);
-    let results = client.admin().create_topics(vec![topic], options).await?;
+    let results = client.admin().create_topics(vec![spec.new_topic()], options).await?;
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
 

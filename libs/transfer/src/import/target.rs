@@ -34,6 +34,16 @@ pub struct TargetSpec {
     pub config: BTreeMap<String, String>,
 }
 
+impl TargetSpec {
+    /// The topic in import mode, in which the brokers also accept what only an existing topic can have, such as a colliding name.
+    pub(crate) fn new_topic(&self) -> NewTopic {
+        let mut topic = NewTopic::new(&self.name).partitions(self.partitions);
+        topic.replicas = self.replicas;
+        topic.configs.clone_from(&self.config);
+        topic.config(IMPORT_SOURCE, &self.source)
+    }
+}
+
 /// What the target cluster has under a topic's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TargetState {
@@ -155,10 +165,7 @@ async fn grow(client: &Client, spec: &TargetSpec, partitions: i32) -> Result<(),
 }
 
 async fn create(client: &Client, spec: &TargetSpec) -> Result<(), Error> {
-    let configs = spec.config.clone();
-    let mut topic = NewTopic::new(&spec.name).partitions(spec.partitions);
-    (topic.replicas, topic.configs) = (spec.replicas, configs);
-    match client.admin().create_topic(topic.config(IMPORT_SOURCE, &spec.source)).await {
+    match client.admin().create_topic(spec.new_topic()).await {
         Ok(_) => {}
         // The broker that described the topic had not heard of it yet.
         Err(error) if error.kind() == ErrorKind::Exists => tokio::time::sleep(STALE_METADATA_WAIT).await,

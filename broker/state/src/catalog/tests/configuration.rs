@@ -114,3 +114,23 @@ fn validating_a_change_tells_it_and_makes_none() {
     let reply = control.ask_in_vain(Request::AlterTopics { topics, validate_only: true });
     assert_eq!(altered(reply), Ok(vec![change("retention.ms", "604800000", "5")]));
 }
+
+#[test]
+fn contradictory_lags_are_rejected_without_compaction_except_in_a_copy() {
+    let mut control = Control::with_brokers(1);
+    let lags = [("min.compaction.lag.ms", "2"), ("max.compaction.lag.ms", "1")];
+    let rejection = control.create_with("t", |topic| topic.configs = configs(&lags)).0.unwrap_err();
+    assert_eq!(rejection.to_string(), "min.compaction.lag.ms=2: it must not exceed max.compaction.lag.ms=1");
+
+    let copy = configs(&[lags[0], lags[1], ("import.source", "backup")]);
+    control.create_with("t", |topic| topic.configs = copy).0.unwrap();
+
+    // Such a topic can be changed, unless the change sets a lag and leaves the contradiction.
+    let mut is_accepted = |set: &[(&str, &str)], unset: &[&str]| {
+        let Reply::AlterTopics(results) = control.ask(alter("t", set, unset)).0 else { panic!() };
+        results[0].1.is_ok()
+    };
+    assert!(is_accepted(&[("retention.ms", "5")], &["import.source"]));
+    assert!(!is_accepted(&[("min.compaction.lag.ms", "3")], &[]));
+    assert!(is_accepted(&[("max.compaction.lag.ms", "2")], &[]));
+}

@@ -20,6 +20,7 @@ fn catalog_with(nodes: [i32; 3]) -> Catalog {
         values: BTreeMap::new(),
         pinned: false,
         has_default_replicas: false,
+        rejects_collision: false,
     };
     catalog.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
     catalog

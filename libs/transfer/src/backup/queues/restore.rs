@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::administration::queues::{QueueAlteration, QueueOwner, QueuePosition};
-use caudal_client::administration::topics::{CreateOptions, NewTopic};
-use caudal_client::{Admin, Client};
+use caudal_client::administration::storage::IMPORT_SOURCE;
+use caudal_client::administration::topics::NewTopic;
+use caudal_client::{Admin, Client, ErrorKind, Reason};
 use caudal_proto::delay::{FORWARD_TO, waiting_topic};
 use caudal_proto::queue::{COPIES_CONFIG, DEAD_LETTER_TOPIC, default_dead_letter_topic};
 use caudal_proto::timer::{DELAYS_ANNOTATION, TIMER_ANNOTATION, due_topic, queue_of_timer, timer_name};
@@ -192,13 +193,7 @@ impl PlannedQueue {
         }
         let Queue { share_group, settings, annotations, .. } = &self.queue;
         if self.lacks_dead_letters {
-            let topic = NewTopic::new(&settings[DEAD_LETTER_TOPIC]).config("retention.ms", "-1");
-            let topic = COPIES_CONFIG.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
-            let mut options = CreateOptions::default();
-            options.if_not_exists = true;
-            for (_, created) in admin.create_topics(vec![topic], options).await? {
-                created?;
-            }
+            create_dead_letter_topic(admin, &settings[DEAD_LETTER_TOPIC]).await?;
         }
 
         let mut annotations = annotations.clone();
@@ -214,5 +209,21 @@ impl PlannedQueue {
         let unknown = if annotations.contains_key(PUSH_ENDPOINT) { QueueOwner::ANONYMOUS } else { "" };
         let owner = self.queue.owner.clone().unwrap_or_else(|| unknown.to_owned());
         with_owner(owner, |owner| builder.clone().owner(owner).create()).await.map(drop)
+    }
+}
+
+/// Creates an empty dead letter topic, unless it exists.
+async fn create_dead_letter_topic(admin: &Admin, name: &str) -> Result<(), caudal_client::Error> {
+    let topic = NewTopic::new(name).config("retention.ms", "-1");
+    let topic = COPIES_CONFIG.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
+
+    match admin.create_topic(topic.clone()).await {
+        Err(error) if error.kind() == ErrorKind::Exists => Ok(()),
+        // The name collides with another topic's, which the brokers accept only for an import.
+        Err(error) if error.reason() == Some(Reason::InvalidTopicName) => {
+            admin.create_topic(topic.config(IMPORT_SOURCE, "dead-letters")).await?;
+            admin.finish_import(&[name]).await
+        }
+        created => created.map(drop),
     }
 }
