@@ -163,6 +163,27 @@ fn event_trace_and_listed_headers_are_kept_and_credentials_are_not() {
 }
 
 #[test]
+fn an_envelope_of_the_rest_proxy_is_rejected_with_the_equivalent_request() {
+    let broker = Fixture::new().topic("t").broker();
+    let envelope = r#"{"records": [{"key": "a", "value": {"n": 1}}]}"#;
+    for subtype in ["vnd.kafka.json.v2+json", "VND.Kafka.binary.v1+json; charset=utf-8", "vnd.kafka+json"] {
+        let header = format!("Content-Type: application/{subtype}\r\n");
+        let (status, text) = call(&broker, "t", &header, Some(envelope));
+
+        assert_eq!(status, 400, "{subtype}: {text}");
+        assert!(text.contains("REST Proxy") && text.contains("/v1/topics/t/records?key=KEY"), "{text}");
+    }
+
+    // The equivalent request, and a sender that wants the envelope stored.
+    ok(&broker, "t?key=a", Some(r#"[{"n": 1}]"#));
+    let header = "Content-Type: application/vnd.kafka.v2+json\r\n";
+    assert_eq!(call(&broker, "t?raw", header, Some(envelope)).0, 200);
+
+    let raw = format!("|{envelope}|content-type=application/vnd.kafka.v2+json;");
+    assert_eq!(stored(&broker), [r#"a|{"n": 1}|"#, &raw]);
+}
+
+#[test]
 fn any_media_type_with_the_json_suffix_is_json() {
     let broker = Fixture::new().topic("t").broker();
     for (media_type, body, expected) in [

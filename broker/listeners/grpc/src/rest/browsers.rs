@@ -31,7 +31,7 @@ impl Content {
     }
 }
 
-fn media_type(headers: &HeaderMap) -> &str {
+pub(super) fn media_type(headers: &HeaderMap) -> &str {
     header(headers, "content-type").split(';').next().unwrap_or_default().trim()
 }
 

@@ -1,6 +1,6 @@
 //! What the query and the headers of a POST request say about its records.
 
-use caudal_broker_api::errors::{Refusal, invalid};
+use caudal_broker_api::errors::{Refusal, invalid, shown};
 use caudal_broker_api::relay::Condition;
 use caudal_proto::delay::{self, DELIVER_AT};
 use tonic::codegen::http::HeaderMap;
@@ -9,10 +9,13 @@ use tonic::codegen::http::request::Parts;
 use super::headers::{self, CONTENT_TYPE, Header};
 use super::idempotency_key::IdPrefix;
 use super::{Query, condition};
-use crate::rest::browsers::{Content, has_media_type};
+use crate::rest::browsers::{Content, has_media_type, media_type};
 
 const EVENT: &str = "application/cloudevents+json";
 const EVENT_BATCH: &str = "application/cloudevents-batch+json";
+
+/// All media types of Confluent's REST Proxy begin with this.
+const REST_PROXY: &str = "application/vnd.kafka";
 
 /// How a body becomes records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +76,7 @@ impl Request {
             return Err(invalid("query", "a conditional write needs a key: pass key or key_field"));
         }
 
-        let format = format(&query, &head.headers)?;
+        let format = format(topic, &query, &head.headers)?;
         let listed = query.text("headers").unwrap_or_default();
         let mut headers = headers::select(&head.headers, listed, content_type(format, &head.headers))?;
         let due = query.text("deliver_at").map(delivery_time).transpose()?;
@@ -102,11 +105,14 @@ fn delivery_time(text: &str) -> Result<String, Refusal> {
     }
 }
 
-fn format(query: &Query, headers: &HeaderMap) -> Result<Format, Refusal> {
+fn format(topic: &str, query: &Query, headers: &HeaderMap) -> Result<Format, Refusal> {
     match query.text("raw") {
         Some("" | "true" | "1") => return Ok(Format::Raw),
         None | Some("false" | "0") => {}
         Some(_) => return Err(invalid("raw", "expected no value, true or false")),
+    }
+    if media_type(headers).to_ascii_lowercase().starts_with(REST_PROXY) {
+        return Err(rest_proxy_envelope(topic));
     }
     if headers.contains_key("ce-specversion") && !has_media_type(headers, EVENT_BATCH) {
         return Ok(Format::EventData);
@@ -116,6 +122,17 @@ fn format(query: &Query, headers: &HeaderMap) -> Result<Format, Refusal> {
                    to store any other body as one record, add the parameter raw";
         invalid("Content-Type", why)
     })
+}
+
+/// An envelope is valid JSON, so it would otherwise be stored as one record without a key.
+fn rest_proxy_envelope(topic: &str) -> Refusal {
+    let why = format!(
+        "the protocol of Confluent's REST Proxy is not supported: send the values without the envelope, as in \
+         `curl 'HOST:PORT/v1/topics/{}/records?key=KEY' -H 'Content-Type: application/json' -d '[VALUE, VALUE]'`; for \
+         different keys, pass key_field=FIELD or send a request for each; for a binary value, add the parameter raw",
+        shown(topic)
+    );
+    invalid("Content-Type", why)
 }
 
 /// The media type of each record, if consumers need it. CloudEvents' Kafka binding tells its modes apart by it.
