@@ -79,6 +79,21 @@ fn repeated_recoveries_raise_the_epoch_although_the_controller_has_forgotten_it(
 }
 
 #[test]
+fn explain_does_not_blame_retention_for_the_offsets_that_a_recovery_skipped() {
+    let mut cluster = Fixture::new().topic(format!("{TOPIC} -r 1")).cluster(3);
+    cluster.input(lines(0..10)).ok(["produce", TOPIC]);
+    cluster.ok(["consume", TOPIC, "-e", "-g", "readers"]);
+    let holder = cluster.leader(TOPIC, 0);
+    recover_without(&mut cluster, holder);
+
+    let text = wait::until("the group is before the start of the log", || {
+        let explained = cluster.run("group explain readers --json").success()?;
+        wait::contains(explained, "from offset 10 to ")
+    });
+    assert!(text.contains("A recovery") && !text.contains("retention"), "{text}");
+}
+
+#[test]
 fn a_recovery_of_the_groups_raises_their_epochs() {
     let mut cluster = stage();
     cluster.ok(["consume", TOPIC, "-e", "-g", "readers"]);

@@ -105,3 +105,14 @@ async fn deletions_have_one_result_for_each_partition_and_group() {
     let results = client.ask(2, &delete_groups::Request { groups_names: vec!["g".into(); 2] }).await.results;
     assert_eq!(Vec::from_iter(results.iter().map(|one| one.error_code)), [ErrorCode::NONE]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explain_names_an_offset_beyond_the_end() {
+    let (stage, mut client) = start().await;
+    stage.api.send_values("t", 0, &["a", "b", "c"]).await;
+    assert_eq!(Identity::new("", None).commit(&mut client, 0, 500).await, ErrorCode::NONE);
+
+    let text = stage.ok("group explain g").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains("beyond the end of the log in t:0 (committed 500, end 3)"), "{text}");
+    assert!(!text.contains("No records are waiting"), "{text}");
+}

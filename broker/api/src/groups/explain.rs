@@ -6,7 +6,7 @@ mod losses;
 mod pace;
 mod words;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caudal_broker_base::ids::PartitionId;
@@ -89,7 +89,8 @@ async fn compare(
     before: &Before,
 ) -> v1::ExplainGroupResponse {
     let blocked = blocked::find(context, now, before).await;
-    let explained = GroupHistory { now, before, blocked }.explain();
+    let recovered = recovered(context, now);
+    let explained = GroupHistory { now, before, blocked, recovered }.explain();
     let losses = losses::find(context, now).await;
     match losses.text {
         None => explained,
@@ -99,6 +100,13 @@ async fn compare(
         }
         Some(text) => v1::ExplainGroupResponse { text: format!("{} {text}", explained.text), ..explained },
     }
+}
+
+/// The group's partitions that were recovered, restored or migrated. Only those have a term floor.
+fn recovered(context: &RequestContext, now: &v1::DescribeGroupResponse) -> BTreeSet<PartitionId> {
+    let catalog = context.views.catalog();
+    let ids = now.partitions.iter().filter_map(|one| PartitionId::of_fields(&one.topic_id, one.partition));
+    ids.filter(|id| catalog.placement_of(*id).is_some_and(|placement| placement.term_floor.0 > 0)).collect()
 }
 
 /// The group as it was last observed for the metrics.

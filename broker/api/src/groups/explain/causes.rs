@@ -1,5 +1,6 @@
 //! The possible causes, the most important first: a pure function of two descriptions of a group.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use caudal_broker_base::ids::PartitionId;
@@ -24,17 +25,20 @@ pub(super) struct GroupHistory<'a> {
     pub(super) now: &'a v1::DescribeGroupResponse,
     pub(super) before: &'a Before,
     pub(super) blocked: Blocked,
+    /// The partitions whose log may begin after skipped offsets.
+    pub(super) recovered: BTreeSet<PartitionId>,
 }
 
 /// Explains a cause; `None` if it does not apply.
 type Cause = fn(&GroupHistory<'_>) -> Option<String>;
 
 /// The most important first. If none applies, the group's pace is the answer.
-const CAUSES: [(&str, Cause); 9] = [
+const CAUSES: [(&str, Cause); 10] = [
     ("no_members", no_members),
     ("no_partitions", no_partitions),
     ("partition_unavailable", partition_unavailable),
     ("stuck", stuck_before_log_start),
+    ("stuck", stuck_beyond_end),
     ("open_transaction", open_transaction),
     ("releasing", releasing),
     ("not_polling", not_polling),
@@ -48,10 +52,17 @@ impl GroupHistory<'_> {
         let found = CAUSES.iter().filter_map(|(cause, finds)| Some((*cause, finds(self)?)));
         let mut found: Vec<(&str, String)> = found.collect();
         if found.first().is_none_or(|(cause, _)| *cause != "no_members") {
-            found.push(judge(self, !found.is_empty()));
+            let (cause, text) = judge(self, !found.is_empty());
+            match beyond_end(self) {
+                // Such a partition has no lag, but the group is not keeping up with it.
+                Some(text) if cause == "caught_up" => {
+                    found.extend(found.is_empty().then_some(("unknown", text)))
+                }
+                _ => found.push((cause, text)),
+            }
         }
         // It is no cause of its own, because scripts know the causes.
-        for text in [deleted_unread(self), no_commit(self)].into_iter().flatten() {
+        for text in [deleted_unread(self), beyond_end(self), no_commit(self)].into_iter().flatten() {
             if found.iter().all(|(_, said)| *said != text) {
                 found.push(("", text));
             }
@@ -69,6 +80,13 @@ impl GroupHistory<'_> {
 
     fn is_rebalancing(&self) -> bool {
         self.now.group.as_ref().is_some_and(|group| group.state() == v1::GroupState::Rebalancing)
+    }
+
+    /// Whether the committed offset is the same in both descriptions.
+    fn stands_still(&self, now: &v1::PartitionLag) -> bool {
+        let id = PartitionId::of_fields(&now.topic_id, now.partition);
+        let before = id.and_then(|id| self.before.partitions.get(&id));
+        before.is_some_and(|before| before.committed == now.committed_offset)
     }
 
     /// The partitions of a member that have uncommitted records.
@@ -106,17 +124,19 @@ fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
         seen.now.partitions.iter().filter(|one| one.lag_records.is_some_and(|records| records > 0)).collect();
     let records = behind.iter().filter_map(|one| one.lag_records).sum();
     let oldest = behind.iter().filter_map(|one| one.lag_ms).max();
+    let is_lag_unknown = |one: &v1::PartitionLag| one.lag_records.is_none() || is_beyond_end(one);
     let waits = match oldest {
         Some(ms) => format!(
-            "{} in {} {}, the oldest for {}. Start a consumer.",
+            " {} in {} {}, the oldest for {}. Start a consumer.",
             count(records, "record"),
             count(behind.len() as i64, "partition"),
             if records == 1 { "waits" } else { "wait" },
             time(ms)
         ),
-        None => "No records are waiting.".to_owned(),
+        None if seen.now.partitions.iter().any(is_lag_unknown) => String::new(),
+        None => " No records are waiting.".to_owned(),
     };
-    Some(format!("The group has no members, so no records are being consumed. {waits}"))
+    Some(format!("The group has no members, so no records are being consumed.{waits}"))
 }
 
 fn no_partitions(seen: &GroupHistory<'_>) -> Option<String> {
@@ -148,26 +168,46 @@ fn partition_unavailable(seen: &GroupHistory<'_>) -> Option<String> {
     Some(format!("Cannot read {}: {}.", list(&all), error.message))
 }
 
-/// The offsets that retention or a trim has deleted before the group committed them.
+/// The offsets between the committed one and the start of the log.
 fn deleted_offsets(partition: &v1::PartitionLag) -> Option<Range<i64>> {
     let deleted = partition.committed_offset?..partition.log_start;
     (!deleted.is_empty()).then_some(deleted)
 }
 
 fn deleted_unread(seen: &GroupHistory<'_>) -> Option<String> {
-    let mut places = Vec::new();
+    let mut deleted = Vec::new();
+    let mut skipped = Vec::new();
     for partition in &seen.now.partitions {
-        if let Some(Range { start, end }) = deleted_offsets(partition) {
-            places.push(format!("{} from offset {} to {}", name(partition), number(start), number(end - 1)));
-        }
+        let Some(Range { start, end }) = deleted_offsets(partition) else { continue };
+        let id = PartitionId::of_fields(&partition.topic_id, partition.partition);
+        let is_recovered = id.is_some_and(|id| seen.recovered.contains(&id));
+        let places = if is_recovered { &mut skipped } else { &mut deleted };
+        places.push(format!("{} from offset {} to {}", name(partition), number(start), number(end - 1)));
     }
-    (!places.is_empty()).then(|| {
+
+    let mut sentences = Vec::new();
+    if !deleted.is_empty() {
+        sentences.push(format!(
+            "The records of {} were deleted unread: retention or a trim has passed the committed offset.",
+            list(&deleted)
+        ));
+    }
+    // The log does not record which of the offsets before its start had records.
+    if !skipped.is_empty() {
+        sentences.push(format!(
+            "There are no records in {}, between the committed offset and the start of the log. A recovery, a restore or \
+             a migration has taken place there, and may have skipped offsets that never had a record. Any records among \
+             them were lost or deleted unread.",
+            list(&skipped)
+        ));
+    }
+
+    (!sentences.is_empty()).then(|| {
         format!(
-            "The records of {} were deleted unread: retention or a trim has passed the committed offset. A consumer \
-             stops there unless it resets its position (out_of_range in the SDK, auto.offset.reset in Kafka clients). To \
-             continue at the first remaining record, stop the members and run `caudal group seek GROUP --topic \
-             TOPIC:PARTITION --to start --execute`.",
-            list(&places)
+            "{} A consumer stops there unless it resets its position (out_of_range in the SDK, auto.offset.reset in Kafka \
+             clients). To continue at the first remaining record, stop the members and run `caudal group seek GROUP \
+             --topic TOPIC:PARTITION --to start --execute`.",
+            sentences.join(" ")
         )
     })
 }
@@ -175,12 +215,39 @@ fn deleted_unread(seen: &GroupHistory<'_>) -> Option<String> {
 /// Deleted records are the cause if a member holds such a partition and has not moved on.
 fn stuck_before_log_start(seen: &GroupHistory<'_>) -> Option<String> {
     let is_stuck = |now: &v1::PartitionLag| {
-        let id = PartitionId::of_fields(&now.topic_id, now.partition);
-        let before = id.and_then(|id| seen.before.partitions.get(&id));
-        let has_moved = before.is_none_or(|before| before.committed != now.committed_offset);
-        !now.member_id.is_empty() && !has_moved && deleted_offsets(now).is_some()
+        !now.member_id.is_empty() && seen.stands_still(now) && deleted_offsets(now).is_some()
     };
     deleted_unread(seen).filter(|_| seen.now.partitions.iter().any(is_stuck))
+}
+
+/// The end is unknown if the partition's leader has not responded.
+fn is_beyond_end(partition: &v1::PartitionLag) -> bool {
+    partition.error.is_none() && partition.committed_offset > Some(partition.high_watermark)
+}
+
+fn beyond_end(seen: &GroupHistory<'_>) -> Option<String> {
+    let mut places = Vec::new();
+    for partition in seen.now.partitions.iter().filter(|partition| is_beyond_end(partition)) {
+        let committed = number(partition.committed_offset?);
+        let end = number(partition.high_watermark);
+        places.push(format!("{} (committed {committed}, end {end})", name(partition)));
+    }
+
+    (!places.is_empty()).then(|| {
+        format!(
+            "The committed offset is beyond the end of the log in {}, so the lag is unknown. The offset may come from \
+             another cluster, or the log may have lost records. A consumer stops there or resets its position, and once \
+             the log has grown that far, it skips the earlier records. To choose the position, stop the members and run \
+             `caudal group seek GROUP --topic TOPIC:PARTITION --execute` with `--to start` or `--to end`.",
+            list(&places)
+        )
+    })
+}
+
+/// A new leader may report an earlier end for a moment, so this is the cause only if the group has not moved either.
+fn stuck_beyond_end(seen: &GroupHistory<'_>) -> Option<String> {
+    let is_stuck = |now: &v1::PartitionLag| is_beyond_end(now) && seen.stands_still(now);
+    beyond_end(seen).filter(|_| seen.now.partitions.iter().any(is_stuck))
 }
 
 fn open_transaction(seen: &GroupHistory<'_>) -> Option<String> {

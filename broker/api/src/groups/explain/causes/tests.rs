@@ -57,6 +57,10 @@ fn group(members: Vec<MemberDescription>, partitions: Vec<PartitionLag>) -> Desc
     DescribeGroupResponse { group: Some(summary), members, partitions, ..DescribeGroupResponse::default() }
 }
 
+fn compare(now: &DescribeGroupResponse, before: &Before) -> v1::ExplainGroupResponse {
+    GroupHistory { now, before, blocked: Blocked::default(), recovered: BTreeSet::new() }.explain()
+}
+
 /// The explanation of a group. `marks` has the committed offset and the high watermark of each partition ten seconds ago.
 fn said(now: &DescribeGroupResponse, marks: &[(i64, i64)]) -> (String, String) {
     let mark = |(committed, high_watermark): &(i64, i64)| Mark {
@@ -66,9 +70,7 @@ fn said(now: &DescribeGroupResponse, marks: &[(i64, i64)]) -> (String, String) {
     };
     let ids = (0..).map(|partition| PartitionId::of_fields(&topic_id(), partition).unwrap());
     let partitions: BTreeMap<_, _> = ids.zip(marks.iter().map(mark)).collect();
-    let explained =
-        GroupHistory { now, before: &Before { ago_ms: 10_000, partitions }, blocked: Blocked::default() }
-            .explain();
+    let explained = compare(now, &Before { ago_ms: 10_000, partitions });
     (explained.cause, explained.text)
 }
 
@@ -159,6 +161,33 @@ fn records_that_were_deleted_unread_are_named() {
 }
 
 #[test]
+fn an_offset_beyond_the_end_is_never_called_caught_up() {
+    let ahead =
+        |holder| PartitionLag { lag_records: Some(0), lag_ms: Some(0), ..partition(0, holder, 500, 20) };
+    let held = group(vec![member("a", &[0])], vec![ahead("a")]);
+    let empty = group(vec![], vec![ahead("")]);
+
+    for (now, committed_before, expected) in
+        [(&held, 500, "stuck"), (&held, 7, "unknown"), (&empty, 500, "no_members")]
+    {
+        let (cause, text) = said(now, &[(committed_before, 20)]);
+
+        assert_eq!(cause, expected, "{text}");
+        assert_eq!(text.matches("orders:0 (committed 500, end 20)").count(), 1, "{text}");
+        assert!(!text.contains("No lag") && !text.contains("No records are waiting"), "{text}");
+    }
+}
+
+#[test]
+fn a_partition_without_a_leader_has_no_known_end() {
+    let error = Some(v1::PartitionError { message: "no leader".to_owned(), ..Default::default() });
+    let silent = PartitionLag { lag_records: None, lag_ms: None, error, ..partition(0, "", 5, 0) };
+    let (_, text) = said(&group(vec![], vec![silent]), &[]);
+
+    assert!(!text.contains("beyond the end") && !text.contains("No records are waiting"), "{text}");
+}
+
+#[test]
 fn a_record_fails_again_and_again() {
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_204, 90_000)]);
     check(
@@ -225,7 +254,7 @@ fn what_is_not_known_is_said() {
     let mark = Mark { committed: Some(1_000), high_watermark: 19_000, stood_ms: 10_000 };
     let id = PartitionId::of_fields(&topic_id(), 0).unwrap();
     let before = Before { ago_ms: 10_000, partitions: BTreeMap::from([(id, mark)]) };
-    let explained = GroupHistory { now: &now, before: &before, blocked: Blocked::default() }.explain();
+    let explained = compare(&now, &before);
     assert_eq!(explained.cause, "unknown", "{}", explained.text);
 }
 
@@ -257,7 +286,7 @@ fn a_member_that_has_never_committed_is_not_stuck_at_an_offset() {
         let marks = partitions.iter().map(|it| (id(it.partition), mark(it.committed_offset))).collect();
         let (now, before) =
             (group(vec![member("a", &[0, 1])], partitions), Before { ago_ms: 10_000, partitions: marks });
-        GroupHistory { now: &now, before: &before, blocked: Blocked::default() }.explain()
+        compare(&now, &before)
     };
     let waiting = PartitionLag { committed_offset: None, ..partition(0, "a", 0, 90_000) };
     let alone = explain(vec![waiting.clone()]);
