@@ -1,10 +1,13 @@
 //! The values that the command line gives for all records.
 
+use std::sync::Once;
+
 use caudal_client::{NewHeader, NewRecord};
 use caudal_proto::delay::{DELIVER_AT, is_deliver_at};
 
 use super::Args;
-use super::due::Due;
+use super::due::{Due, shortened_delay};
+use crate::context::tell;
 use crate::format::Input;
 
 pub(super) struct Defaults {
@@ -14,6 +17,7 @@ pub(super) struct Defaults {
     headers: Vec<(String, Option<Vec<u8>>)>,
     tombstone: bool,
     due: Option<Due>,
+    delay_warning: Once,
 }
 
 impl Defaults {
@@ -29,6 +33,7 @@ impl Defaults {
                 .collect(),
             tombstone: args.tombstone,
             due: args.deliver_at,
+            delay_warning: Once::new(),
         }
     }
 
@@ -47,6 +52,8 @@ impl Defaults {
         if let Some(due) = self.due {
             input.headers.retain(|(name, _)| !is_deliver_at(name));
             input.headers.push((DELIVER_AT.to_owned(), Some(due.time_ms().to_string().into_bytes())));
+        } else if let Some(warning) = shortened_delay(input) {
+            self.delay_warning.call_once(|| tell(&warning));
         }
     }
 

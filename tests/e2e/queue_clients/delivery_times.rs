@@ -57,6 +57,29 @@ fn a_delay_counts_from_the_timestamp_and_both_spellings_pass_the_same_filters() 
 }
 
 #[test]
+fn a_republished_delay_gets_one_warning_whose_remedies_work() {
+    let broker = Fixture::new().broker();
+    broker.ok(CREATE);
+    let produce = |fields: &str, flags: &str| {
+        let line = format!(r#"{{{fields}, "headers": [{{"key": "deliver-at", "value": "+1d"}}]}}"#);
+        let output = broker.input(format!("{line}\n{line}\n")).run(format!("produce later -f json {flags}"));
+        assert_eq!(output.code, 0, "{output:?}");
+        output.stderr
+    };
+
+    let warned = produce(r#""value": "early", "timestamp": 1700000000000"#, "");
+    assert_eq!(warned.matches("warning: input line").count(), 1, "{warned}");
+    assert!(warned.contains("is due at once") && warned.contains("--deliver-at +1d"), "{warned}");
+
+    let with_flag = produce(r#""value": "flag", "timestamp": 1700000000000"#, "--deliver-at +1d");
+    let without_timestamp = produce(r#""value": "new""#, "");
+    assert!(!with_flag.contains("warning") && !without_timestamp.contains("warning"));
+
+    wait_until_waiting(&broker, 4);
+    assert_eq!(broker.ok("consume tasks -e"), "early\nearly\n");
+}
+
+#[test]
 fn a_delay_does_not_start_again_when_its_record_moves() {
     let broker = Fixture::new().broker();
     broker.ok(CREATE);
