@@ -5,11 +5,17 @@ const LONGEST: usize = 60;
 
 const SEPARATORS: [char; 4] = ['.', '_', '-', ' '];
 
+/// Settings count milliseconds, so `retention.hours` means `retention.ms`.
+const TIME_UNITS: [&str; 4] = ["days", "hours", "minutes", "seconds"];
+
 /// The candidate most like `word`, among those that are near it. Among equals the first wins.
 ///
 /// A candidate is near if the word is a slip of it, or of its first or last parts: `retention` is near `retention.ms`.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let word = letters(word);
+    let word = match word.rsplit_once(SEPARATORS) {
+        Some((stem, unit)) if TIME_UNITS.contains(&unit) => letters(stem) + "ms",
+        _ => letters(word),
+    };
     let is_near = |candidate: &&str| {
         let cuts = candidate.match_indices(SEPARATORS).map(|(at, _)| candidate.split_at(at));
         cuts.flat_map(<[&str; 2]>::from).chain([*candidate]).any(|part| is_slip(&word, &letters(part)))
@@ -49,6 +55,7 @@ mod tests {
             ("retentionms", "retention.ms"),
             ("RETENTION_MS", "retention.ms"),
             ("retention", "retention.ms"),
+            ("retention.hours", "retention.ms"),
             ("sgement.ms", "segment.ms"),
             ("key", "security.key"),
             ("oder", "order"),
