@@ -173,8 +173,9 @@ async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<Stri
                 || case.call.method.idempotency != Idempotency::NoSideEffects
         });
     }
-    // This opens the connections to the target, without which no write could arrive there.
+    // This opens the connections to the target, without which no write could arrive there. Records have one of their own.
     assert_eq!(scene.counts().await, [0; 3]);
+    case(methods::PRODUCE, produce(cases::READ)).expect(scene.client.channel.clone(), None).await.unwrap();
     let target = &mut scene.secured.brokers[scene.target];
     match failure {
         Failure::Frozen => target.pause().unwrap(),

@@ -14,7 +14,7 @@ pub(super) const NEVER_FORWARDED: &str = "
     FindTransactionCoordinator InitTransactions ProduceInTransaction CommitOffsetsInTransaction EndTransaction
     FetchStableOffsets CoordinateSchemas DescribeKafkaSettings";
 
-const READ: &str = "read";
+pub(super) const READ: &str = "read";
 pub(super) const WRITTEN: &str = "written";
 pub(super) const GROWN: &str = "grown";
 pub(super) const TOPICS: [&str; 3] = [READ, WRITTEN, GROWN];
