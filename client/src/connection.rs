@@ -36,6 +36,13 @@ impl Connection {
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
+
+    /// A direct connection that its first call opens.
+    #[cfg(test)]
+    pub(crate) fn lazy(address: &str) -> Connection {
+        let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
+        Connection { channel: endpoint.connect_lazy(), address: address.into(), destination: None }
+    }
 }
 
 impl Service<Request<Body>> for Connection {
@@ -226,6 +233,21 @@ pub(crate) fn cause<T: std::error::Error + 'static>(error: &dyn std::error::Erro
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_that_ignores_the_destination_does_not_respond_in_its_place() {
+        let check = |is_alone, header: Option<(&str, &str)>| {
+            let response =
+                header.into_iter().fold(Response::builder(), |it, (name, value)| it.header(name, value));
+            Destination { node: 2, is_alone }.check("a:1", &response.body(Body::empty()).unwrap())
+        };
+
+        assert!(check(false, None).unwrap_err().to_string().contains("upgrade the broker"));
+        assert!(check(true, None).is_ok());
+        assert!(check(false, Some((BROKER_HEADER, "reached"))).is_ok());
+        assert!(check(false, Some(("grpc-status", "14"))).is_ok(), "a proxy's error stays as it is");
+        assert!(check(false, Some((BROKER_HEADER, "unreachable"))).unwrap_err().is::<ConnectError>());
+    }
 
     #[test]
     fn an_address_that_lacks_a_part_says_which() {

@@ -11,7 +11,6 @@ use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tonic::codegen::http::HeaderMap;
-use tonic::transport::Endpoint;
 
 use super::*;
 
@@ -149,9 +148,9 @@ async fn unavailable(listener: TcpListener) -> std::io::Result<()> {
 #[tokio::test]
 async fn the_status_of_a_proxy_keeps_its_meaning() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
+    let connection = crate::connection::Connection::lazy(&listener.local_addr().unwrap().to_string());
     tokio::spawn(unavailable(listener));
-    let channel = Channel::new(endpoint.connect_lazy(), Default::default());
+    let channel = Channel::new(connection, Default::default());
     let call = |channel| async { FetchServiceClient::new(channel).fetch_stream(tokio_stream::empty()).await };
     let refused = Incoming::open(channel, call).await.map(drop).unwrap_err();
     assert!(refused.code() == Code::Unavailable && refused.message().contains("503"), "{refused:?}");

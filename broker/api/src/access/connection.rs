@@ -9,19 +9,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use aws_lc_rs::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
-use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::net::closer::Closer;
 use caudal_broker_runtime::net::connections::Connection;
 use caudal_broker_runtime::net::tls::{Mode, Proof};
 use caudal_broker_runtime::pacing::outstanding::Outstanding;
-use caudal_broker_state::Member;
 use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use parking_lot::{Mutex, MutexGuard};
-use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
-use tonic::transport::Channel;
+use tonic::codegen::http::{Extensions, HeaderMap};
 
 use super::Security;
 use super::caller::{Caller, Identity, Login};
@@ -47,8 +44,8 @@ pub struct ClientConnection {
     pub(crate) is_watched: AtomicBool,
     /// Whether [`RequestContext::close_when_idle`] is waiting for it.
     pub(crate) is_closing: AtomicBool,
-    /// Its own connections to other brokers, and what they were opened for: see `remote/passage.rs`.
-    pub(crate) passages: Mutex<BTreeMap<NodeId, (Member, Channel)>>,
+    /// What higher modules keep for as long as the connection lasts.
+    pub(crate) attached: Mutex<Extensions>,
     /// See [`ClientConnection::limit_turns`]; 0 if there is no limit.
     turn_bytes: AtomicUsize,
     proven: Mutex<Proven>,
@@ -154,7 +151,7 @@ impl ClientConnection {
             accepted_ms: 0,
             is_watched: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
-            passages: Mutex::default(),
+            attached: Mutex::default(),
             turn_bytes: AtomicUsize::new(0),
             proven: Mutex::default(),
         }

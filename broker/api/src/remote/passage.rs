@@ -4,10 +4,12 @@
 //! decoded here. Each connection of a client has its own connections to other brokers, so one that stops reading delays nobody
 //! else, and their windows bound its memory.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::poll_fn;
 
 use caudal_broker_base::ids::NodeId;
+use caudal_broker_state::Member;
 use caudal_proto::rpc::BROKER_HEADER;
 use tonic::ConnectError;
 use tonic::body::Body;
@@ -30,6 +32,10 @@ pub enum NotPassed {
     /// The call may have arrived.
     Lost,
 }
+
+/// The connections of one client to other brokers, and what they were opened for.
+#[derive(Clone, Default)]
+struct Passages(BTreeMap<NodeId, (Member, Channel)>);
 
 impl RequestContext {
     /// Sends a call to `node` in the name of this handle's caller, and returns the beginning of its response.
@@ -66,7 +72,8 @@ impl RequestContext {
     /// The client's connection to another broker, which its first call opens.
     fn passage(&self, client: &ClientConnection, node: NodeId) -> Option<Channel> {
         let member = self.views.catalog().member(node).cloned().filter(|_| !self.is_dead(node))?;
-        let mut passages = client.passages.lock();
+        let mut attached = client.attached.lock();
+        let Passages(passages) = attached.get_or_insert_default();
         if let Some((_, channel)) = passages.get(&node).filter(|(opened_for, _)| *opened_for == member) {
             return Some(channel.clone());
         }
