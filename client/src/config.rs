@@ -24,8 +24,9 @@ pub(crate) const READ_SILENCE_MAX: Duration = Duration::from_secs(15);
 pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a batch waits for more records: less than a network round trip, but enough to fill batches.
 pub const LINGER: Duration = Duration::from_millis(1);
-/// The largest batch before compression, in bytes. A topic's `max.message.bytes` lowers it.
-pub const BATCH_BYTES: usize = 1024 * 1024;
+/// The largest batch before compression, in bytes. A topic's `max.message.bytes` lowers it. With its request, it stays below 1 MiB,
+/// which is nginx's default limit.
+pub const BATCH_BYTES: usize = 1020 * 1024;
 /// The smallest value of `batch_bytes`.
 pub const BATCH_BYTES_MIN: usize = 1024;
 /// The largest value of `batch_bytes`, which is the broker's upper limit for `max.message.bytes`.

@@ -35,6 +35,11 @@ struct Balancer {
 
 impl Balancer {
     async fn start(cluster: &Cluster) -> Balancer {
+        Balancer::limited(cluster, usize::MAX).await
+    }
+
+    /// It closes a connection whose client sends more than `limit` bytes.
+    async fn limited(cluster: &Cluster, limit: usize) -> Balancer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let brokers: Vec<String> = cluster.brokers.iter().map(|it| it.address().to_owned()).collect();
@@ -47,18 +52,31 @@ impl Balancer {
                 let Ok(broker) = TcpStream::connect(broker).await else { continue };
                 let (from_client, to_client) = client.into_split();
                 let (from_broker, to_broker) = broker.into_split();
-                tokio::spawn(copy(from_client, to_broker, Arc::clone(&counter)));
-                tokio::spawn(copy(from_broker, to_client, Arc::clone(&counter)));
+                let requests = copy(from_client, to_broker, limit, Arc::clone(&counter));
+                let responses = copy(from_broker, to_client, usize::MAX, Arc::clone(&counter));
+                tokio::spawn(async move {
+                    tokio::select! {
+                        () = requests => {}
+                        () = responses => {}
+                    }
+                });
             }
         });
         Balancer { address, bytes }
     }
 }
 
-async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, counter: Arc<AtomicUsize>) {
+async fn copy(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    mut allowed: usize,
+    counter: Arc<AtomicUsize>,
+) {
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
         counter.fetch_add(length, Ordering::Relaxed);
+        let Some(rest) = allowed.checked_sub(length) else { return };
+        allowed = rest;
         if to.write_all(&buffer[..length]).await.is_err() {
             return;
         }
@@ -159,6 +177,16 @@ async fn reachable_brokers_are_used_directly_unless_one_address_is_required() {
     let read = cluster.at(&balancer.address).env("CAUDAL_ONE_ADDRESS", "true").ok("consume t -e");
     assert!(read == record.repeat(6));
     assert!(balancer.bytes.load(Ordering::Relaxed) > 6 * BYTES);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_passes_a_proxy_that_ends_each_stream_after_one_mebibyte() {
+    let cluster = Fixture::new().topic("t -p 1").cluster(1);
+    let balancer = Balancer::limited(&cluster, 1024 * 1024).await;
+    let lines: String = (0..8_000).map(|number| format!("{number:01000}\n")).collect();
+
+    cluster.at(&balancer.address).input(&lines).ok("produce t --one-address");
+    assert!(cluster.ok("consume t -e") == lines);
 }
 
 #[tokio::test(flavor = "multi_thread")]

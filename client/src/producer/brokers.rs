@@ -34,6 +34,8 @@ struct Broker {
     opening: Option<Instant>,
     retry_at: Option<Instant>,
     round: u32,
+    /// The last stream that ended had batches without an answer.
+    has_lost_batches: bool,
 }
 
 impl Brokers {
@@ -54,7 +56,7 @@ impl Brokers {
     }
 
     /// A stream was opened. If there is none to its shard yet, it is kept, and its number is returned.
-    pub(super) fn opened(&mut self, link: Link, shards: u32) -> Option<StreamId> {
+    pub(super) fn opened(&mut self, mut link: Link, shards: u32) -> Option<StreamId> {
         let broker = self.by_address.entry(link.address.clone()).or_default();
         broker.opening = None;
         broker.retry_at = None;
@@ -64,6 +66,7 @@ impl Brokers {
         if broker.by_shard.contains_key(&link.shard) {
             return None;
         }
+        link.is_wary = broker.has_lost_batches;
         let id = self.next_id;
         self.next_id += 1;
         broker.by_shard.insert(link.shard, id);
@@ -86,6 +89,7 @@ impl Brokers {
         if let Some(broker) = self.by_address.get_mut(&link.address) {
             broker.by_shard.retain(|_, stream| *stream != id);
             broker.attempts = 0;
+            broker.has_lost_batches = link.in_flight() > 0;
             broker.retry_at = Some(now + retry::backoff(0, jitter));
         }
         Some(link)

@@ -41,6 +41,9 @@ pub(super) struct Link {
     pub(super) connection: Channel,
     /// The connection is being tested.
     pub(super) probed: bool,
+    /// It replaces a stream that has lost batches, and sends one at a time until it has an answer. A proxy that limits the size
+    /// of a stream would otherwise reset every new one before its first answer.
+    pub(super) is_wary: bool,
     queue: Outgoing<wire::ProduceStreamRequest>,
     next_sequence: u64,
     /// How many bytes may be sent before the broker allows more.
@@ -81,6 +84,7 @@ pub(super) async fn open(
         shard: opened.shard,
         connection: channel,
         probed: false,
+        is_wary: false,
         queue,
         next_sequence: 1,
         window: opened.window_bytes,
@@ -94,7 +98,8 @@ pub(super) async fn open(
 impl Link {
     /// Whether a batch of this size may be sent now. A batch that is larger than the whole window is sent alone.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.queue.has_room() && (self.window >= bytes as u64 || self.unanswered.is_empty())
+        let fits = !self.is_wary && self.window >= bytes as u64;
+        self.queue.has_room() && (fits || self.unanswered.is_empty())
     }
 
     /// Adds a batch to the queue. Returns whether the stream accepted it; if not, the stream is broken and will end.
@@ -137,6 +142,7 @@ impl Link {
         let batch = self.unanswered.remove(&sequence);
         self.waits_since = (!self.unanswered.is_empty()).then_some(now);
         self.doubted_at = None;
+        self.is_wary = false;
         batch
     }
 
@@ -160,6 +166,7 @@ impl Link {
     pub(super) fn handed_over(&mut self) -> BTreeMap<u64, (TopicPartition, u64)> {
         // The first message was the opening one. Batches are numbered from 1.
         let taken = self.queue.taken();
+        self.is_wary = false;
         let rest = self.unanswered.split_off(&taken.max(1));
         std::mem::replace(&mut self.unanswered, rest)
     }
@@ -180,11 +187,9 @@ mod tests {
         let mut link = Link {
             address: Arc::from("a:1"),
             shard: 0,
-            connection: Channel::new(
-                tonic::transport::Endpoint::from_static("http://a:1").connect_lazy(),
-                Default::default(),
-            ),
+            connection: Channel::new(crate::connection::Connection::lazy("a:1"), Default::default()),
             probed: false,
+            is_wary: false,
             queue,
             next_sequence: 1,
             window: 1 << 20,
