@@ -20,8 +20,6 @@ ROUNDS = int(os.environ.get("CAUDAL_ROUNDS", "1"))
 IDLE_SECONDS = 70
 # The Go consumer acknowledges each record with up to 9 bytes, so these exceed nginx's 1 MiB.
 BACKLOG_RECORDS = 130_000
-# With nginx's default, a producer must have less than 1 MiB unacknowledged, as the guide says.
-SLICE_RECORDS = 10_000
 
 
 @pytest.fixture(params=["open", "secured"])
@@ -95,10 +93,8 @@ def test_clients_survive_the_default_limits_and_the_guides_settings_avoid_them(d
 
     if proxy == "nginx":
         resets = reconnections(deployment, "go-consume")
-        count = SLICE_RECORDS if has_default_limits else BACKLOG_RECORDS
-        for _ in range(BACKLOG_RECORDS // count):
-            deployment.send("cli-produce", count)
-            deployment.wait_for_deliveries(5 * PATIENCE)
+        deployment.send("cli-produce", BACKLOG_RECORDS)
+        deployment.wait_for_deliveries(5 * PATIENCE)
         assert (reconnections(deployment, "go-consume") > resets) == has_default_limits
 
     deployment.send_with_each_writer()
