@@ -170,3 +170,14 @@ fn dev_creates_the_queues_of_a_file_and_needs_none_of_its_users() {
     let exported = cli.ok(("dev --topic-file setup.toml -- sh -c", [r#""$CAUDAL" topic export"#]));
     assert!(exported.ends_with(&FILE[FILE.find("[[queue]]").unwrap()..]), "{exported}");
 }
+
+#[test]
+fn a_file_that_could_not_build_a_new_cluster_is_rejected_by_an_existing_one() {
+    let broker = Fixture::new().broker();
+    let topic = "[[topic]]\nname = \"states\"\ncleanup.policy = \"compact\"\n";
+    let file = format!("{topic}[[queue]]\nname = \"sync\"\ntopics = [\"states\"]\n");
+    broker.input(format!("{file}allow-compacted = true\n")).ok("topic apply -");
+
+    let error = broker.input(file).fails("topic apply -", 1);
+    assert!(error.contains("compaction would delete unfinished jobs from topic states"), "{error}");
+}

@@ -156,7 +156,8 @@ impl<'a> QueuePlan<'a> {
             }
         }
 
-        for name in self.needed_topics() {
+        // Topics that the queue already reads count too, or the file could not build another cluster.
+        for name in self.needed_topics().chain(&self.declared.topics) {
             let Some(topic) = file.topics.iter().find(|topic| topic.name == *name) else {
                 if existing.contains(name.as_str()) {
                     continue;
