@@ -59,10 +59,11 @@ impl FromStr for Expected {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Expected, Self::Err> {
-        match text {
-            "" => Err("use a version that `caudal get -v` prints, or none"),
+        // An ETag is a version in quotes. Other text would be a conflict, which scripts retry for ever.
+        match text.trim_matches('"') {
             "none" => Ok(Expected(None)),
-            version => Ok(Expected(Some(version.to_owned()))),
+            version if version.split('.').count() == 3 => Ok(Expected(Some(version.to_owned()))),
+            _ => Err("use a version that `caudal get --json` prints, or none"),
         }
     }
 }

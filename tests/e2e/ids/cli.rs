@@ -79,7 +79,8 @@ fn a_conflict_has_an_exit_code_and_prints_the_current_version() {
     assert!(broker.input("0,x,1\n").fails(r"produce cars -f %p,%k,%v\n --expect none", 2).contains("%p"));
     assert!(broker.input("c\n").fails("produce plain -k car --expect none", 1).contains("key.index"));
 
-    broker.input("d\n").ok(format!("produce cars -k car --expect {version}"));
+    assert!(broker.input("c\n").fails("produce cars -k car --expect null", 2).contains("use a version"));
+    broker.input("d\n").ok(("produce cars -k car --expect", [format!("\"{version}\"")]));
     assert_eq!(broker.ok("consume cars -e"), "a\nb\nd\n");
 }
 
