@@ -178,5 +178,7 @@ fn or_other_port(error: Error) -> Error {
     if error.kind() != ErrorKind::Unreachable || !is_cut {
         return error;
     }
-    error.followed_by("check that this is the broker's gRPC port (grpc.listen)")
+    error.followed_by(
+        "check that this is the broker's gRPC port (grpc.listen), or a proxy with a running broker",
+    )
 }

@@ -126,8 +126,9 @@ fn explain(address: &str, setting: Option<&str>, error: io::Error) -> Error {
              certificate` must be issued again after a key rotation, and any other must be from a CA in tls.client_authority"
         ),
         Some(Tls::AlertReceived(Alert::InternalError | Alert::CloseNotify)) | None => {
-            let message =
-                format!("{address} aborted the TLS handshake: {why}; does that broker have the cluster key?");
+            let message = format!(
+                "{address} aborted the TLS handshake: {why}; does that broker have the cluster key? A proxy without a running broker does this too"
+            );
             return Error::new(ErrorKind::Unreachable, message).caused_by(tls::explained(error));
         }
         Some(_) => format!("the TLS handshake with {address} failed: {why}"),
