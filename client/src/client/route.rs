@@ -2,6 +2,7 @@
 
 use std::pin::{Pin, pin};
 
+use caudal_proto::v1::Reason;
 use tokio::time::timeout;
 
 use super::Client;
@@ -17,6 +18,21 @@ type Connecting<'a> = Pin<Box<dyn Future<Output = Result<Connection, Error>> + S
 struct Detour {
     entry: String,
     destination: Destination,
+}
+
+impl Detour {
+    /// A broker that has rejected a request is reachable, and a second login would only count as another guess. But a single
+    /// broker often advertises an address at which another one listens.
+    fn may_avoid(&self, direct: &Error) -> bool {
+        direct.reason().is_none() || self.destination.is_alone
+    }
+
+    /// What to report if both routes fail. The user of a single broker knows it by its configured address.
+    fn cause(&self, direct: Error, indirect: Error) -> Error {
+        let is_login = indirect.reason() == Some(Reason::NotAuthenticated);
+
+        if is_login || self.destination.is_alone { indirect } else { direct }
+    }
 }
 
 impl Client {
@@ -42,22 +58,20 @@ impl Client {
         let mut indirect = pin!(self.take_detour(detour));
 
         let (direct_error, indirect) = match timeout(ADVERTISED_HEAD_START, &mut direct).await {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(error)) => (Some(error), indirect.await),
+            Ok(Err(error)) if detour.may_avoid(&error) => (Some(error), indirect.await),
+            Ok(outcome) => return outcome,
             Err(_) => tokio::select! {
                 first = &mut direct => match first {
-                    Ok(connection) => return Ok(connection),
-                    Err(error) => (Some(error), indirect.await),
+                    Err(error) if detour.may_avoid(&error) => (Some(error), indirect.await),
+                    outcome => return outcome,
                 },
                 first = &mut indirect => (None, first),
             },
         };
         let indirect = match (indirect, direct_error.as_ref()) {
             (Ok(connection), _) => connection,
-            (Err(_), None) => return direct.await,
-            // The configured address of a single broker is the one that its user knows.
-            (Err(error), Some(_)) if detour.destination.is_alone => return Err(error),
-            (Err(_), Some(error)) => return Err(error.clone()),
+            (Err(error), None) => return direct.await.map_err(|first| detour.cause(first, error)),
+            (Err(error), Some(first)) => return Err(detour.cause(first.clone(), error)),
         };
 
         // The broker is up, but it may have started or woken just now.
