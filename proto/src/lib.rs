@@ -68,12 +68,20 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 pub const BARE_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/bare_descriptors.bin"));
 
 #[test]
-fn every_file_has_the_same_go_package_and_no_option_for_another_language() {
+fn every_file_has_the_same_options_for_other_languages() {
     let files = <prost_types::FileDescriptorSet as prost::Message>::decode(DESCRIPTORS).unwrap().file;
-    let options =
-        prost_types::FileOptions { go_package: Some("caudal/v1;caudalv1".to_owned()), ..Default::default() };
     assert!(files.len() > 10);
+
     for file in files {
+        let stem = file.name().trim_start_matches("caudal/v1/").trim_end_matches(".proto");
+        let options = prost_types::FileOptions {
+            csharp_namespace: Some("Caudal.V1".to_owned()),
+            go_package: Some("caudal/v1;caudalv1".to_owned()),
+            java_multiple_files: Some(true),
+            java_outer_classname: Some(format!("{}{}Proto", stem[..1].to_uppercase(), &stem[1..])),
+            java_package: Some("caudal.v1".to_owned()),
+            ..Default::default()
+        };
         assert_eq!(file.options.as_ref(), Some(&options), "{}", file.name());
     }
 }
