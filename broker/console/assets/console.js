@@ -1,12 +1,9 @@
-// The script of the console: the live tail, periodic refreshes, chart readouts, copying, the theme and keyboard shortcuts.
+// The script of the console: periodic refreshes, chart readouts, copying, the theme and keyboard shortcuts.
 // Pages work without it. It inserts only HTML that the broker has rendered.
 "use strict";
 
 const REFRESH_MS = 10_000;
-const POLL_MS = 1000;
 const REQUEST_MS = 30_000;
-/** Rows that a live tail keeps. */
-const TAIL_ROWS = 500;
 
 const root = document.documentElement;
 
@@ -18,9 +15,6 @@ const all = (selector, within = document) => Array.from(within.querySelectorAll(
 
 /** @param {number} ms */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** @param {number} count @param {string} noun */
-const plural = (count, noun) => `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 
 /** A response that will not change if the request is repeated. */
 class Rejected extends Error {}
@@ -111,59 +105,6 @@ async function refresh(main) {
   }
 }
 
-// The live tail
-
-/** `run` counts the starts and stops, so that an earlier run ends. */
-const tail = { run: 0, received: 0, skipped: 0 };
-
-/** Adds the rows of a poll, and returns the number of records. @param {HTMLElement} table */
-function showRows(table) {
-  const rows = all("tr", table);
-  const body = one(".records tbody");
-  if (!body || rows.length === 0) return 0;
-  for (const row of rows) row.classList.add("new");
-  body.prepend(...rows);
-  for (const row of all("tr", body).slice(TAIL_ROWS)) row.remove();
-  // These describe the page as it was loaded.
-  for (const outdated of all("#results > :is(.blank, .pages), #results .status a")) outdated.remove();
-  return rows.filter((row) => !row.matches(".skipped")).length;
-}
-
-/** @param {HTMLElement} button */
-async function toggleTail(button) {
-  const [run, status] = [++tail.run, one("#tail")];
-  if (!status) return;
-  const report = (/** @type {string} */ state) => {
-    const skipped = tail.skipped > 0 ? `, ${plural(tail.skipped, "offset")} skipped` : "";
-    status.textContent = `${state} ${plural(tail.received, "new record")}${skipped}.`;
-  };
-  button.ariaPressed = String(button.ariaPressed !== "true");
-  report(button.ariaPressed === "true" ? "Live." : "Stopped.");
-  while (run === tail.run && button.ariaPressed === "true") {
-    const interval = sleep(POLL_MS);
-    if (document.hidden || one(".records details[open]")) {
-      report("Paused while a record is unfolded.");
-    } else {
-      const url = new URL(button.dataset.tail ?? "", location.href);
-      url.searchParams.set("cursor", button.dataset.cursor ?? "");
-      try {
-        const table = one("table", await load(url));
-        if (run !== tail.run || !table) return;
-        button.dataset.cursor = table.dataset.cursor;
-        tail.received += showRows(table);
-        tail.skipped += Number(table.dataset.skipped);
-        const failed = Number(table.dataset.failed);
-        report(failed > 0 ? `Live, but ${plural(failed, "partition")} cannot be read.` : "Live.");
-      } catch (error) {
-        if (run !== tail.run) return;
-        if (error instanceof Rejected) button.ariaPressed = "false";
-        report(`${error instanceof Rejected ? "Stopped" : "Retrying"}. ${describe(error)}`);
-      }
-    }
-    await interval;
-  }
-}
-
 // Charts
 
 /** Shows the values at a step in the legend, or the latest ones. @param {Element} svg @param {number | null} step */
@@ -237,7 +178,6 @@ for (const type of ["pointerout", "focusout"]) {
 document.addEventListener("click", (event) => {
   const button = event.target instanceof Element ? event.target.closest("button") : null;
   if (button?.matches("[data-copy]")) void copy(button);
-  if (button?.matches("[data-tail]")) void toggleTail(button);
   if (button?.matches("[data-theme-switch]")) switchTheme();
 });
 // A double click must not produce a record twice.

@@ -1,4 +1,4 @@
-//! The stylesheet, the script and the icon, which are compiled into the binary.
+//! The stylesheet, the scripts and the icon, which are compiled into the binary.
 
 use std::sync::LazyLock;
 
@@ -11,9 +11,10 @@ use crate::Options;
 use crate::url::Url;
 
 /// The name, the content type and the content of each asset.
-const ASSETS: [(&str, &str, &str); 3] = [
+const ASSETS: [(&str, &str, &str); 4] = [
     ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
     ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
+    ("tail.js", "text/javascript; charset=utf-8", include_str!("../assets/tail.js")),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 

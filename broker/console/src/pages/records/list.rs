@@ -11,6 +11,7 @@ use maud::{Markup, html};
 
 use super::coverage;
 use super::rows::Rows;
+use crate::assets;
 use crate::call::Call;
 use crate::changes::Command;
 use crate::limits::{DOWNLOAD_BYTES_MAX, PARTITIONS_PER_SCAN, RECORDS_PER_PAGE, RECORDS_PER_POLL};
@@ -170,6 +171,7 @@ fn results(call: &Call, found: &Found, query: &Query) -> Markup {
             @if found.records.is_empty() { div.blank { (nothing(call, found, query)) } }
             (coverage::links(found, query, url(call, "")))
         }
+        @if is_newest { script src=(assets::url(&call.options, "tail.js")) defer {} }
     }
 }
 
