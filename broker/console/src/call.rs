@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{Needs, Operation, Right};
+use caudal_broker_api::access::{Needs, Operation, ResourceType, Right};
 use caudal_broker_api_queues::QueueContext;
 
 use crate::Options;
@@ -41,6 +41,11 @@ impl Call {
     /// Whether a page offers a change that requires this permission. The broker checks it again.
     pub(crate) fn offers(&self, right: Right<'_>) -> bool {
         !self.options.read_only && self.context.may(right)
+    }
+
+    /// [`Call::offers`] for a change whose topic or group the user has yet to name.
+    pub(crate) fn offers_some(&self, resource: ResourceType, operation: Operation) -> bool {
+        !self.options.read_only && self.context.may_some(resource, operation)
     }
 
     pub(crate) fn now_ms(&self) -> i64 {

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
 
+use crate::limits::JSON_INDENT_MAX;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Token {
     /// `{` or `[`.
@@ -48,6 +50,20 @@ pub(crate) fn tokens(mut rest: &str) -> impl Iterator<Item = (Token, &str)> {
         let text;
         (text, rest) = rest.split_at(length);
         Some((token, text))
+    })
+}
+
+/// The tokens, each with its indentation if it begins a line.
+pub(crate) fn indented(text: &str) -> impl Iterator<Item = (Option<String>, Token, &str)> {
+    let mut depth = 0_usize;
+    let mut previous = Token::Colon;
+    tokens(text).map(move |(token, text)| {
+        depth = depth.saturating_sub(usize::from(token == Token::Close));
+        // An empty object or array stays on one line.
+        let breaks = previous == Token::Comma || (previous == Token::Open) != (token == Token::Close);
+        let indent = breaks.then(|| "  ".repeat(depth.min(JSON_INDENT_MAX)));
+        (depth, previous) = (depth + usize::from(token == Token::Open), token);
+        (indent, token, text)
     })
 }
 

@@ -55,8 +55,8 @@ pub enum Visitor {
     Open,
     /// The broker accepts logins, but does not require them.
     Anonymous,
-    /// The name of the user who is logged in.
-    User(String),
+    /// An authenticated user. Without a session, the credential is a certificate or a header, which no logout can end.
+    User { name: String, has_session: bool },
 }
 
 /// The console of one broker.
@@ -84,6 +84,7 @@ impl Console {
             visitor,
             node: context.node(),
             cluster: context.cluster_id(),
+            security_path: pages::security::permitted_tabs(&context).next().map(|(_, path)| path),
         };
         let reply = routes::dispatch(self, &context, &request).await;
         reply.unwrap_or_else(|failure| failure.into_page(&self.options).into()).into_response(&frame)
@@ -95,8 +96,14 @@ impl Console {
     }
 
     /// The login form. It posts `user`, `password` and `next` to `login` below the prefix.
-    pub fn login_page(&self, status: StatusCode, next: &str, error: Option<&str>) -> Response<Bytes> {
-        reply::html(status, view::entrance::login(&self.options, next, error))
+    pub fn login_page(
+        &self,
+        status: StatusCode,
+        user: &str,
+        next: &str,
+        error: Option<&str>,
+    ) -> Response<Bytes> {
+        reply::html(status, view::entrance::login(&self.options, user, next, error))
     }
 
     /// An error page that reveals nothing about the cluster.

@@ -28,6 +28,9 @@ pub(crate) const DOWNLOAD_BYTES_MAX: usize = 64 << 20;
 /// JSON is not indented further than this. Otherwise its formatted size would grow with the square of its depth.
 pub(crate) const JSON_INDENT_MAX: usize = 24;
 
+/// The steps of a comparison of two schemas, each of which may take 4 bytes. They suffice for about 1,400 changed lines.
+pub(crate) const COMPARISON_STEPS_MAX: usize = 1 << 20;
+
 /// Partitions that are read together. The URL of the next page has an offset for each.
 pub(crate) const PARTITIONS_PER_SCAN: i32 = 1000;
 

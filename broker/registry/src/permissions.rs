@@ -57,6 +57,17 @@ impl View<'_> {
         })
     }
 
+    /// What a version after the first requires. One that accepts anything would turn a topic's validation off.
+    pub(crate) fn to_add_version<'s>(&self, subject: &'s str) -> Right<'s> {
+        let is_validated = self.caller.is_validated_against(subject);
+        self.to_change(if is_validated { Operation::AlterConfigs } else { Operation::Write }, subject)
+    }
+
+    /// Whether the caller may add a version to an existing subject. It leaves no trace in the audit log.
+    pub fn may_add_version(&self, subject: &str) -> bool {
+        self.caller.may(self.to_add_version(subject))
+    }
+
     /// The topic of `T-NAME`, if the latest version declares the record `NAME`. The prefix alone would also give a producer of
     /// `orders` the subject `orders-contract`.
     fn topic_of_record<'s>(&self, subject: &'s str) -> Option<&'s str> {

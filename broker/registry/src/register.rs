@@ -1,7 +1,6 @@
 //! Finds a schema in a subject, checks its compatibility, and registers it.
 
 use caudal_broker_base::refusal::{Refusal, RegistryRefusal};
-use caudal_broker_base::rights::Operation;
 use caudal_proto::v1;
 use caudal_schema::{Compatibility, Incompatibility, Schema, SchemaId};
 
@@ -129,11 +128,7 @@ impl View<'_> {
         let subject = &request.subject;
         let last = self.state.versions(subject, true).next_back().map(|(number, _)| number);
         match last {
-            // A version that accepts anything would turn the validation off.
-            Some(_) if self.caller.is_validated_against(subject) => {
-                self.caller.require(self.to_change(Operation::AlterConfigs, subject))?;
-            }
-            Some(_) => self.caller.require(self.to_change(Operation::Write, subject))?,
+            Some(_) => self.caller.require(self.to_add_version(subject))?,
             None => self.require_create(subject)?,
         }
         self.require_writable(subject)?;

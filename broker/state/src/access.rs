@@ -153,14 +153,26 @@ impl Access {
 
     /// Whether there is a name of a topic that the user may write. An idempotent producer asks for its id before it names one.
     pub fn writes_some_topic(&self, user: &User, host: Option<IpAddr>) -> bool {
-        let allows = |right| self.decide(user, host, right).allows();
+        self.decide(user, host, Right::cluster(Operation::IdempotentWrite)).allows()
+            || self.allows_some(user, host, ResourceType::Topic, Operation::Write)
+    }
+
+    /// Whether there is a name for which the user has this permission.
+    pub fn allows_some(
+        &self,
+        user: &User,
+        host: Option<IpAddr>,
+        resource: ResourceType,
+        operation: Operation,
+    ) -> bool {
+        let allows = |name: &str| self.decide(user, host, Right { operation, resource, name }).allows();
         let mut rules = self.rules.of(&user.name).chain(self.rules.of(EVERY));
-        allows(Right::cluster(Operation::IdempotentWrite))
-            || rules.any(|rule| {
-                // No rule has this character: it stands for the names behind a prefix that none denies.
-                let name = if rule.prefixed { format!("{}\0", rule.name) } else { rule.name.to_string() };
-                self.decide(user, host, Right::topic(Operation::Write, &name)).allows()
-            })
+
+        // No rule has this character: it stands for the names, also behind a prefix, that none denies.
+        allows("\0")
+            || rules.any(
+                |rule| if rule.prefixed { allows(&format!("{}\0", rule.name)) } else { allows(&rule.name) },
+            )
     }
 
     /// The users and rules after a change. Errors: it is refused as a whole.

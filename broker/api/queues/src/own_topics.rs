@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use caudal_broker_api::Boxed;
 use caudal_broker_api::errors::Failed;
 use caudal_broker_api::topics::topic_id_bytes;
 use caudal_broker_base::refusal::Refusal;
@@ -147,6 +148,17 @@ impl QueueContext {
             self.api.may(Right::topic(Operation::Read, topic)) || self.is_redriven_topic(queue, topic)
         };
         definition.topics.iter().all(|topic| may_read(&topic.name))
+    }
+
+    /// Whether the caller may read all topics of a queue, including those that its description omits.
+    ///
+    /// # Errors
+    /// The queue does not exist, or the caller may not describe it.
+    pub fn may_read_sources<'a>(&'a self, name: &'a str) -> Boxed<'a, Result<bool, Failed>> {
+        Box::pin(async move {
+            self.on_queue(Operation::Describe, name)?;
+            Ok(self.may_read_all(name, &self.definition(name).await?))
+        })
     }
 
     /// As [`QueueContext::check_reader`], for one of its topics.

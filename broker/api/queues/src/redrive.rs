@@ -32,6 +32,8 @@ pub struct DeadLetterTopic {
     pub queue: v1::Queue,
     pub topic: Arc<Topic>,
     pub progress: Progress,
+    /// Whether the caller may read all topics of the queue, as a redrive and a discard require.
+    pub may_read_sources: bool,
 }
 
 /// The argument of [`QueueContext::redrive_queue`].
@@ -83,13 +85,15 @@ impl QueueContext {
     ) -> Boxed<'a, Result<Option<DeadLetterTopic>, Failed>> {
         Box::pin(async move {
             self.on_queue(Operation::Describe, name)?;
-            let queue = self.queue(name).await?;
+            let definition = self.definition(name).await?;
+            let queue = self.shown_queue(name, &definition);
             let topic = match setting(&queue, keys::DEAD_LETTER_TOPIC) {
                 "" => return Ok(None),
                 topic => self.api.needing(Needs::Topic(Operation::Read)).topic_by_name(topic)?,
             };
             let progress = Progress::parse(progress_id(&topic_id_bytes(topic.id)), &annotation(&queue));
-            Ok(Some(DeadLetterTopic { queue, topic, progress }))
+            let may_read_sources = self.may_read_all(name, &definition);
+            Ok(Some(DeadLetterTopic { queue, topic, progress, may_read_sources }))
         })
     }
 

@@ -188,6 +188,15 @@ impl RequestContext {
         self.security.may(&self.caller, right)
     }
 
+    /// Whether [`RequestContext::may`] holds for some name, which need not exist yet.
+    pub fn may_some(&self, resource: ResourceType, operation: Operation) -> bool {
+        let caller = &self.caller;
+        let allows =
+            |access: &Access, user: &User| access.allows_some(user, Some(caller.host()), resource, operation);
+        !self.security.is_enforced(caller, Right { operation, resource, name: "" })
+            || matches!(self.security.verdict(caller, allows), Verdict::Allowed)
+    }
+
     /// Whether the answer may tell of a topic that the request did not name.
     pub fn shows_topic(&self, name: &str) -> bool {
         self.may(self.caller.needs.on(ResourceType::Topic, name))

@@ -121,6 +121,11 @@ impl RequestContext {
         }
     }
 
+    /// Whether the caller may add a version to an existing subject.
+    pub async fn may_add_version(&self, subject: String) -> Result<bool, Failed> {
+        self.read_schemas(Work::Read, None, move |view| Ok(view.may_add_version(&subject))).await
+    }
+
     pub async fn list_subjects(
         &self,
         request: v1::ListSubjectsRequest,

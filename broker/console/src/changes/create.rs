@@ -1,6 +1,6 @@
 //! Creates a topic.
 
-use caudal_broker_api::access::Operation;
+use caudal_broker_api::access::{Operation, Right};
 use caudal_display::pair::Pair;
 use caudal_proto::v1;
 use maud::html;
@@ -95,8 +95,14 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         created.replicas
     );
     let url = |page| call.options.topic_url(name, page);
+    let offers = |operation| call.offers(Right::topic(operation, name));
+    let next = [
+        offers(Operation::Describe).then(|| ("Open topic", url(""))),
+        offers(Operation::Write).then(|| ("Produce record", url("/produce"))),
+        (!offers(Operation::Describe)).then(|| ("Back to topics", call.options.url("/topics"))),
+    ];
     Ok(Effect {
-        next: vec![("Open topic", url("")), ("Produce record", url("/produce"))],
+        next: next.into_iter().flatten().collect(),
         ..Effect::new(format!("This creates {what}."), format!("Created {what}."), command.on(name))
     })
 }

@@ -3,7 +3,7 @@
 mod draft;
 mod encoding;
 
-use caudal_broker_api::access::Operation;
+use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::topics::{Topic, partition_id, topic_id_bytes};
 use caudal_proto::v1::{self, Reason};
 use maud::{Markup, html};
@@ -107,7 +107,10 @@ async fn run(
     );
     let url = |page| call.options.topic_url(&call.topic, page);
     let record = call.options.record_url(&call.topic, "/record", receipt.partition, receipt.base_offset);
-    let next = vec![("Open record", record), ("Produce another", url("/produce")), ("Open topic", url(""))];
+    let mut next = vec![("Produce another", url("/produce")), ("Open topic", url(""))];
+    if call.offers(Right::topic(Operation::Read, &call.topic)) {
+        next.insert(0, ("Open record", record));
+    }
     Ok(Effect { next, details, ..Effect::new(String::new(), did, command) })
 }
 

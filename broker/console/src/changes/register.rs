@@ -1,5 +1,6 @@
 //! Registers a schema. The preview compares it with the subject's latest version.
 
+use caudal_broker_api::errors::shown;
 use caudal_proto::v1::get_schema_request::Schema as Lookup;
 use caudal_proto::v1::{self, Reason};
 use caudal_schema::Format;
@@ -7,9 +8,9 @@ use http::StatusCode;
 use maud::html;
 
 use super::command::word;
-use super::{Change, Effect};
+use super::{Change, Command, Effect};
 use crate::call::Call;
-use crate::pages::schemas::{schema_card, subject_url};
+use crate::pages::schemas::{comparison, reference_text, schema_card, subject_url};
 use crate::reply::{Failure, Outcome};
 use crate::view::layout::Section;
 
@@ -21,14 +22,17 @@ const PROBLEMS_SHOWN: usize = 5;
 pub(crate) async fn handle(call: &Call) -> Outcome {
     let latest = if call.is_post { None } else { latest(call).await? };
     let initial = latest.map(|(_, definition)| definition).unwrap_or_default();
+    let references: Vec<_> = initial.references.iter().map(reference_text).collect();
     let field = |name, label| call.parameters.field(name, label);
     let fields = html! {
         div.row {
             (field("subject", "Subject").placeholder("orders-value").hint("Usually TOPIC-value or TOPIC-key.").input())
             (field("format", "Type").initial(&initial.format).select(&FORMATS))
         }
-        (field("schema", "Schema").initial(&initial.text)
-            .hint("For a schema that refers to others, use caudal schema register with --reference.").lines(16))
+        (field("schema", "Schema").initial(&initial.text).lines(16))
+        (field("references", "References").initial(&references.join("\n"))
+            .hint("One NAME=SUBJECT@VERSION per line for each Avro type, Protobuf import or $ref that another subject defines.")
+            .lines(2))
     };
     let change = Change {
         call,
@@ -68,14 +72,16 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         .ok_or_else(|| Failure::invalid("the type is required"))?;
     // Browsers submit every line break as CRLF.
     let text = call.parameters.text("schema").replace("\r\n", "\n");
-    let command = format!(
-        "printf '%s\\n' {} | caudal schema register --type {} {}{} -",
-        word(&text),
-        format.name().to_lowercase(),
-        if subject.starts_with('-') { "-- " } else { "" },
-        word(subject)
-    );
-    let definition = v1::SchemaDefinition { format: format.name().to_owned(), text, ..Default::default() };
+    let lines = call.parameters.text("references").lines().map(str::trim).filter(|line| !line.is_empty());
+    let references = lines.map(parse_reference).collect::<Result<Vec<_>, _>>()?;
+
+    let command = Command::new("schema register").option("--type", format.name().to_lowercase());
+    let command =
+        references.iter().fold(command, |command, it| command.option("--reference", reference_text(it)));
+    let command = format!("printf '%s\\n' {} | {} -", word(&text), command.on(subject));
+
+    let definition =
+        v1::SchemaDefinition { format: format.name().to_owned(), text, references, ..Default::default() };
     if validate_only {
         return preview(call, subject, definition, command).await;
     }
@@ -93,6 +99,25 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
             format!("{status} as version {version} of {subject}, with id {id}."),
             command,
         )
+    })
+}
+
+/// The version is required, because the latest one could change after the preview.
+fn parse_reference(line: &str) -> Result<v1::SchemaReference, Failure> {
+    let parsed = line.split_once('=').and_then(|(name, target)| {
+        let (subject, version) = target.rsplit_once('@')?;
+        let version = version.parse().ok().filter(|version| *version > 0)?;
+        Some(v1::SchemaReference {
+            name: name.trim().to_owned(),
+            subject: subject.trim().to_owned(),
+            version,
+        })
+    });
+    parsed.ok_or_else(|| {
+        Failure::invalid(format!(
+            "{:?} is not a valid reference: enter NAME=SUBJECT@VERSION, such as money.proto=money@1",
+            shown(line)
+        ))
     })
 }
 
@@ -130,11 +155,11 @@ async fn preview(
         None => format!("This creates subject {subject} with its first version."),
     };
     Ok(Effect {
-        details: html! {
-            div.halves {
-                @if let Some((version, latest)) = &latest { (schema_card(&format!("Version {version}"), latest)) }
-                (schema_card("New schema", &definition))
+        details: match &latest {
+            Some((version, latest)) => {
+                comparison([(&format!("Version {version}"), latest), ("New schema", &definition)])
             }
+            None => schema_card("New schema", &definition),
         },
         pinned: vec![("latest", latest.map_or(0, |(version, _)| version).to_string())],
         ..Effect::new(will, String::new(), command)

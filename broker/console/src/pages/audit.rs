@@ -17,7 +17,7 @@ use crate::view::table::{filter, numeric, table, text};
 use crate::view::text::{count, known, time, visible};
 use crate::view::widgets::{Tone, badge, empty};
 
-const TOPIC: &str = "__audit";
+pub(super) const TOPIC: &str = "__audit";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

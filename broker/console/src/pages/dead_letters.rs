@@ -94,13 +94,22 @@ fn query(call: &Call, letters: &DeadLetterTopic) -> Result<Query, Failure> {
 }
 
 fn offers_discard(call: &Call, letters: &DeadLetterTopic) -> bool {
-    call.offers(Right::group(Operation::AlterConfigs, &letters.queue.name))
+    letters.may_read_sources
+        && call.offers(Right::group(Operation::AlterConfigs, &letters.queue.name))
         && call.offers(Right::topic(Operation::Write, &letters.topic.name))
 }
 
 fn offers_retry(call: &Call, letters: &DeadLetterTopic) -> bool {
     let redriven = caudal_proto::queue::redriven_topic(&letters.queue.name);
-    offers_discard(call, letters) && call.offers(Right::topic(Operation::Write, &redriven))
+    let offers = |operation| call.offers(Right::topic(operation, &redriven));
+    if !offers_discard(call, letters) || !offers(Operation::Write) {
+        return false;
+    }
+
+    // The first retry creates the topic, and adds it to the queue.
+    let exists = || call.topics(Operation::Write).topic_by_name(&redriven).is_ok();
+    letters.queue.topics.iter().any(|it| it.topic == redriven)
+        || (offers(Operation::Read) && (offers(Operation::Create) || exists()))
 }
 
 /// Names the letters that the list or a plain retry leaves out.

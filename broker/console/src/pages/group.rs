@@ -51,7 +51,8 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         (card("Partitions", html! {}, partitions))
     };
     let actions = html! {
-        @if call.offers(Right::group(Operation::Read, id)) { a.button href=(url("/seek")) { "Reset offsets" } }
+        @let may_read = group.partitions.iter().any(|it| call.offers(Right::topic(Operation::Read, &it.topic)));
+        @if may_read && call.offers(Right::group(Operation::Read, id)) { a.button href=(url("/seek")) { "Reset offsets" } }
         @if call.offers(Right::group(Operation::Delete, id)) { a.button.danger href=(url("/delete")) { "Delete group" } }
     };
     let (parents, badges) =

@@ -6,7 +6,7 @@ use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api_queues::keys;
 use caudal_display::duration::show_duration;
 use caudal_proto::delay::waiting_topic;
-use caudal_proto::timer::{DELAYS_ANNOTATION, user_filter};
+use caudal_proto::timer::{DELAYS_ANNOTATION, timer_name, user_filter};
 use caudal_proto::v1;
 use maud::{Markup, html};
 
@@ -42,10 +42,13 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         (details(&queue, &description))
         (card("Settings", html! {}, setting_table(&queue)))
     };
+    let may_read = call.queues().may_read_sources(name).await?;
+    let waiting = waiting_topic(&if forwards { name.to_owned() } else { timer_name(name) });
+    let may_list = may_read && call.context.may(Right::topic(Operation::Read, &waiting));
     let actions = html! {
-        @if forwards || description.delays.is_some() { a.button href=(url("/waiting")) { "Waiting jobs" } }
+        @if may_list && (forwards || description.delays.is_some()) { a.button href=(url("/waiting")) { "Waiting jobs" } }
         @if let Some(url) = jobs::dead_letters_url(call, &queue) { a.button href=(url) { "Dead letters" } }
-        @if call.offers(Right::group(Operation::Read, name)) { a.button href=(url("/seek")) { "Seek" } }
+        @if may_read && call.offers(Right::group(Operation::Read, name)) { a.button href=(url("/seek")) { "Seek" } }
         @if call.offers(Right::group(Operation::Delete, name)) { a.button.danger href=(url("/delete")) { "Delete queue" } }
     };
     let parents = vec![("Queues".to_owned(), call.options.url("/queues"))];

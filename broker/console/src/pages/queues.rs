@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use caudal_broker_api::access::{Operation, ResourceType, Right};
 use caudal_proto::timer::{TIMER_ANNOTATION, timer_name};
 use caudal_proto::v1;
 use maud::{Markup, html};
@@ -36,10 +37,14 @@ pub(crate) async fn of_topic(call: &Call) -> Outcome {
     Ok(Page { refreshes: true, ..heading.page(call, "Queues", content) }.into())
 }
 
-/// An ACL may allow only certain names, so the button is shown to every user.
 fn create_button(call: &Call, topic: Option<&str>) -> Markup {
     let url = call.options.url("/create-queue").with("topic", topic.unwrap_or_default());
-    html! { @if !call.options.read_only { a.button.primary href=(url) { (Icon::PLUS) "Create queue" } } }
+    let may_read = match topic {
+        Some(topic) => call.offers(Right::topic(Operation::Read, topic)),
+        None => call.offers_some(ResourceType::Topic, Operation::Read),
+    };
+    let is_offered = may_read && call.offers_some(ResourceType::Group, Operation::AlterConfigs);
+    html! { @if is_offered { a.button.primary href=(url) { (Icon::PLUS) "Create queue" } } }
 }
 
 async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Failure> {

@@ -1,5 +1,7 @@
 //! The subjects of the schema registry, and their versions.
 
+use caudal_broker_api::access::{Operation, ResourceType, Right};
+use caudal_display::size::show_size;
 use caudal_proto::v1;
 use caudal_proto::v1::get_schema_request::Schema as Lookup;
 use caudal_schema::{Compatibility, Format};
@@ -9,6 +11,7 @@ use crate::call::Call;
 use crate::limits::DETAIL_BYTES;
 use crate::reply::{Failure, Outcome};
 use crate::url::Url;
+use crate::view::difference::{Difference, in_lines};
 use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
@@ -25,23 +28,59 @@ fn format_label(name: &str) -> String {
 }
 
 pub(crate) fn schema_card(title: &str, definition: &v1::SchemaDefinition) -> Markup {
-    let (format, schema) =
-        (format_label(&definition.format), Value::new(definition.text.as_bytes(), DETAIL_BYTES));
+    let schema = Value::new(definition.text.as_bytes(), DETAIL_BYTES);
     card(
         title,
-        html! { span.hint { (format) } },
+        html! { span.hint { (format_label(&definition.format)) } },
         html! { div.code { (schema.block()) (copy_button("Copy the schema")) } },
     )
 }
 
-/// An ACL may allow only certain subjects, so the button is shown to every user.
-fn register_button(call: &Call, subject: &str, label: &str) -> Markup {
-    let url = call.options.url("/schema/register").with("subject", subject);
-    html! { @if !call.options.read_only { a.button.primary href=(url) { (Icon::PLUS) (label) } } }
+/// A reference as `caudal schema register --reference` takes it.
+pub(crate) fn reference_text(reference: &v1::SchemaReference) -> String {
+    format!("{}={}@{}", reference.name, reference.subject, reference.version)
 }
 
-/// The version that the parameter `compare` names.
-async fn compared(call: &Call, subject: &str) -> Result<Option<Markup>, Failure> {
+/// An older and a newer schema, each with its title, and with their differences marked.
+pub(crate) fn comparison(schemas: [(&str, &v1::SchemaDefinition); 2]) -> Markup {
+    let [old, new] = schemas.map(|(_, definition)| compared_text(definition));
+    let difference = Difference::new([&old, &new]);
+    html! {
+        p {
+            (difference.summary())
+            @if schemas.iter().any(|(_, definition)| definition.text.len() > DETAIL_BYTES) {
+                " Only the first " (show_size(DETAIL_BYTES as u64)) " of each schema are shown and compared."
+            }
+        }
+        div.halves {
+            @for ((title, definition), block) in schemas.into_iter().zip(difference.blocks()) {
+                (card(title, html! { span.hint { (format_label(&definition.format)) } }, html! { div.code { (block) } }))
+            }
+        }
+    }
+}
+
+/// The text of a schema, followed by the other parts in which two versions can differ.
+fn compared_text(definition: &v1::SchemaDefinition) -> String {
+    let end = definition.text.floor_char_boundary(DETAIL_BYTES);
+    let mut text = in_lines(definition.text[..end].trim_end(), end < definition.text.len());
+
+    for reference in &definition.references {
+        text.extend(["\nReference: ", &reference_text(reference)]);
+    }
+    if !definition.metadata.is_empty() {
+        text.extend(["\nMetadata: ", &in_lines(&definition.metadata, false)]);
+    }
+    text
+}
+
+fn register_button(call: &Call, subject: &str, label: &str) -> Markup {
+    let url = call.options.url("/schema/register").with("subject", subject);
+    html! { a.button.primary href=(url) { (Icon::PLUS) (label) } }
+}
+
+/// The number and the schema of the version that the parameter `compare` names.
+async fn compared(call: &Call, subject: &str) -> Result<Option<(i32, v1::SchemaDefinition)>, Failure> {
     let Some(version) = call.parameters.number::<i32>("compare", "version")? else { return Ok(None) };
     let request = v1::GetSchemaRequest {
         schema: Some(Lookup::Subject(subject.to_owned())),
@@ -49,7 +88,15 @@ async fn compared(call: &Call, subject: &str) -> Result<Option<Markup>, Failure>
         deleted: true,
     };
     let definition = call.context.get_schema(request).await?.schema.and_then(|it| it.definition);
-    Ok(Some(schema_card(&format!("Version {version}"), &definition.unwrap_or_default())))
+    Ok(Some((version, definition.unwrap_or_default())))
+}
+
+/// Compares the older of two versions with the newer one.
+fn version_comparison(mut versions: [(i32, &v1::SchemaDefinition); 2]) -> Markup {
+    versions.sort_by_key(|(number, _)| *number);
+    let [(old_title, old), (new_title, new)] =
+        versions.map(|(number, schema)| (format!("Version {number}"), schema));
+    comparison([(&old_title, old), (&new_title, new)])
 }
 
 /// The compatibility level in effect.
@@ -101,11 +148,10 @@ pub(crate) async fn list(call: &Call) -> Outcome {
             }
         }
     };
-    Ok(Page {
-        actions: register_button(call, "", "Register schema"),
-        ..Page::new(Section::Schemas, "Schemas", body)
-    }
-    .into())
+    let may_register = call.offers_some(ResourceType::Topic, Operation::Write)
+        || call.offers(Right::cluster(Operation::Alter));
+    let actions = html! { @if may_register { (register_button(call, "", "Register schema")) } };
+    Ok(Page { actions, ..Page::new(Section::Schemas, "Schemas", body) }.into())
 }
 
 /// The `version` of the subject `id`, or the schema whose id is `schema`.
@@ -149,7 +195,7 @@ pub(crate) async fn single(call: &Call) -> Outcome {
             (figures(&[("Version", &it.version), ("Id", &id), ("Type", &format), ("Compatibility", &level(&list, subject))]))
         }
         @match compared.zip(shown) {
-            Some((other, shown)) => div.halves { (other) (schema_card(&format!("Version {shown}"), &definition)) },
+            Some(((number, other), shown)) => (version_comparison([(number, &other), (shown, &definition)])),
             None => (schema_card("Schema", &definition)),
         }
         @if !definition.references.is_empty() { (references(call, &definition.references)) }
@@ -160,7 +206,9 @@ pub(crate) async fn single(call: &Call) -> Outcome {
     };
     let title = if name.is_empty() { format!("Schema {id}") } else { name.to_owned() };
     let parents = vec![("Schemas".to_owned(), call.options.url("/schemas"))];
-    let actions = html! { @if !name.is_empty() { (register_button(call, name, "New version")) } };
+    let may_register =
+        !name.is_empty() && !call.options.read_only && call.context.may_add_version(name.to_owned()).await?;
+    let actions = html! { @if may_register { (register_button(call, name, "New version")) } };
     Ok(Page { parents, actions, ..Page::new(Section::Schemas, &title, body) }.into())
 }
 

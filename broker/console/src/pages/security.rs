@@ -1,11 +1,12 @@
 //! Users and ACLs. The console only shows them.
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{Needs, Operation, ResourceType};
+use caudal_broker_api::access::{Needs, Operation, ResourceType, Right};
 use caudal_broker_api::errors::{AccessRefusal, Refusal};
 use caudal_proto::v1;
 use maud::{Markup, html};
 
+use super::audit;
 use crate::call::Call;
 use crate::reply::{Failure, Outcome, Reply};
 use crate::view::layout::{Page, Section};
@@ -13,9 +14,20 @@ use crate::view::table::{Paging, filter, numeric, table, text};
 use crate::view::text::{byte_rate, count, plural, rounded, visible};
 use crate::view::widgets::{Tone, badge, command, empty, name_link, tabs};
 
+/// The labels and paths of the tabs that the user may open.
+pub(crate) fn permitted_tabs(context: &RequestContext) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let may_list =
+        context.needing(Needs::Access(Operation::Describe)).may(Right::cluster(Operation::Describe));
+    let may_audit = context.may(Right::topic(Operation::Read, audit::TOPIC));
+    let all =
+        [(may_list, "Users", "/users"), (may_list, "ACLs", "/acls"), (may_audit, "Audit log", "/audit")];
+    all.into_iter().filter_map(|(is_permitted, label, path)| is_permitted.then_some((label, path)))
+}
+
 pub(super) fn page(call: &Call, tab: &str, content: Markup) -> Page {
-    let pages = [("Users", "/users"), ("ACLs", "/acls"), ("Audit log", "/audit")];
-    let body = html! { (tabs("Security", tab, &pages.map(|(name, path)| (name, call.options.url(path))))) (content) };
+    let pages: Vec<_> =
+        permitted_tabs(&call.context).map(|(label, path)| (label, call.options.url(path))).collect();
+    let body = html! { @if !pages.is_empty() { (tabs("Security", tab, &pages)) } (content) };
     Page::new(Section::Security, "Security", body)
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use caudal_broker_api::access::{Operation, Right};
+use caudal_broker_api::access::{Operation, ResourceType, Right};
 use caudal_broker_api::topics::Topic;
 use caudal_display::size::show_size;
 use caudal_proto::v1;
@@ -100,10 +100,9 @@ fn topic_table<'a>(call: &Call, rows: impl Iterator<Item = &'a Row<'a>>, list: &
     table("Topics", columns, rows)
 }
 
-/// An ACL may allow only certain names, so the button is shown to every user.
 fn create_button(call: &Call) -> Markup {
     html! {
-        @if !call.options.read_only { a.button.primary href=(call.options.url("/create-topic")) { (Icon::PLUS) "Create topic" } }
+        @if call.offers_some(ResourceType::Topic, Operation::Create) { a.button.primary href=(call.options.url("/create-topic")) { (Icon::PLUS) "Create topic" } }
     }
 }
 

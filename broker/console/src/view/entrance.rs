@@ -7,18 +7,20 @@ use super::text::sentence;
 use super::widgets::{Tone, notice};
 use crate::Options;
 
-pub(crate) fn login(options: &Options, next: &str, error: Option<&str>) -> Markup {
+pub(crate) fn login(options: &Options, user: &str, next: &str, error: Option<&str>) -> Markup {
     let form = html! {
         @if let Some(error) = error { (notice(Tone::Bad, html! { (sentence(error)) })) }
         form.fields method="post" action=(options.url("/login")) {
             input type="hidden" name="next" value=(next);
             div.field {
                 label for="user" { "User name" }
-                input #user name="user" required autofocus autocomplete="username" autocapitalize="none" spellcheck="false";
+                input #user name="user" value=(user) required autofocus[user.is_empty()]
+                    autocomplete="username" autocapitalize="none" spellcheck="false";
             }
             div.field {
                 label for="password" { "Password" }
-                input #password type="password" name="password" required autocomplete="current-password";
+                input #password type="password" name="password" required autofocus[!user.is_empty()]
+                    autocomplete="current-password";
             }
             button.primary { "Log in" }
         }

@@ -68,6 +68,8 @@ pub(crate) struct Frame<'a> {
     pub visitor: &'a Visitor,
     pub node: i32,
     pub cluster: &'a str,
+    /// The first page of that section which the user may open.
+    pub security_path: Option<&'static str>,
 }
 
 impl Frame<'_> {
@@ -89,9 +91,17 @@ impl Frame<'_> {
                 }
                 (page.body)
             }
-            (shortcuts())
+            (self.shortcuts())
         };
         document(self.options, &page.title, "console", body)
+    }
+
+    /// The sections that the user may open.
+    fn sections(&self) -> impl Iterator<Item = (Section, &str, &str, Icon, &str)> {
+        SECTIONS.into_iter().filter_map(|(section, label, path, icon, key)| {
+            let path = if section == Section::Security { self.security_path? } else { path };
+            Some((section, label, path, icon, key))
+        })
     }
 
     fn sidebar(&self, current: Section) -> Markup {
@@ -99,7 +109,7 @@ impl Frame<'_> {
             header.sidebar {
                 a.brand href=(self.options.url("/")) { (brand(self.options)) }
                 nav aria-label="Main" {
-                    @for (section, label, path, icon, key) in SECTIONS {
+                    @for (section, label, path, icon, key) in self.sections() {
                         a href=(self.options.url(path)) data-key=(key) aria-current=[(section == current).then_some("page")] {
                             (icon) (label)
                         }
@@ -109,13 +119,13 @@ impl Frame<'_> {
                     dt { "Cluster" } dd title=(self.cluster) { (self.cluster) }
                     dt { "Served by" } dd { "Broker " (self.node) }
                     @if self.options.read_only { dt { "Mode" } dd { "Read-only" } }
-                    @if let Visitor::User(name) = self.visitor { dt { "User" } dd { (visible(name)) } }
+                    @if let Visitor::User { name, .. } = self.visitor { dt { "User" } dd { (visible(name)) } }
                 }
                 div.account {
                     @match self.visitor {
-                        Visitor::Open => {}
+                        Visitor::Open | Visitor::User { has_session: false, .. } => {}
                         Visitor::Anonymous => a.button.small href=(self.options.url("/login")) { "Log in" },
-                        Visitor::User(_) => form method="post" action=(self.options.url("/logout")) {
+                        Visitor::User { has_session: true, .. } => form method="post" action=(self.options.url("/logout")) {
                             button.small { "Log out" }
                         },
                     }
@@ -127,17 +137,17 @@ impl Frame<'_> {
             }
         }
     }
-}
 
-fn shortcuts() -> Markup {
-    html! {
-        div #shortcuts.card popover role="dialog" aria-label="Keyboard shortcuts" {
-            h2 { "Keyboard shortcuts" }
-            dl {
-                dt { kbd { "/" } } dd { "Search" }
-                dt { kbd { "j" } kbd { "k" } } dd { "Next and previous row" }
-                dt { kbd { "Enter" } } dd { "Open the row" }
-                @for (_, label, _, _, key) in SECTIONS { dt { kbd { "g" } kbd { (key) } } dd { (label) } }
+    fn shortcuts(&self) -> Markup {
+        html! {
+            div #shortcuts.card popover role="dialog" aria-label="Keyboard shortcuts" {
+                h2 { "Keyboard shortcuts" }
+                dl {
+                    dt { kbd { "/" } } dd { "Search" }
+                    dt { kbd { "j" } kbd { "k" } } dd { "Next and previous row" }
+                    dt { kbd { "Enter" } } dd { "Open the row" }
+                    @for (_, label, _, _, key) in self.sections() { dt { kbd { "g" } kbd { (key) } } dd { (label) } }
+                }
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The parts of which pages are built. These functions only turn values into HTML.
 
 pub(crate) mod chart;
+pub(crate) mod difference;
 pub(crate) mod entrance;
 pub(crate) mod form;
 pub(crate) mod icons;

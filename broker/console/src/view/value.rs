@@ -9,7 +9,6 @@ use maud::{Markup, html};
 
 use super::text::{plural, visible};
 use crate::json::{self, Token};
-use crate::limits::JSON_INDENT_MAX;
 
 /// The bytes of a value that its one-line form contains, and those before a match that are kept.
 const LINE_BYTES: usize = 240;
@@ -132,17 +131,8 @@ pub(crate) fn headers(headers: &Headers, limit: usize) -> Markup {
 
 /// Indents JSON. Only white space changes: numbers, escapes and the order of keys stay as they are written.
 fn formatted(text: &str) -> Markup {
-    let (mut depth, mut previous) = (0_usize, Token::Colon);
-    let parts = json::tokens(text).map(|(token, text)| {
-        depth = depth.saturating_sub(usize::from(token == Token::Close));
-        // An empty object or array stays on one line.
-        let breaks = previous == Token::Comma || (previous == Token::Open) != (token == Token::Close);
-        let indent = breaks.then(|| "  ".repeat(depth.min(JSON_INDENT_MAX)));
-        (depth, previous) = (depth + usize::from(token == Token::Open), token);
-        (indent, token, text)
-    });
     html! {
-        @for (indent, token, text) in parts {
+        @for (indent, token, text) in json::indented(text) {
             @if let Some(indent) = indent { "\n" (indent) }
             @match token {
                 Token::Key => span.key { (visible(text)) },

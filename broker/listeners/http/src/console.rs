@@ -167,14 +167,14 @@ impl ConsoleService {
             _ => {}
         }
         let context = match self.authenticate(base, client, &head).await {
-            Ok(context) if context.must_log_in() => return Ok(self.ask_for_login(base, &head, None)),
+            Ok(context) if context.must_log_in() => return Ok(self.ask_for_login(base, client, &head, None)),
             Ok(context) => context,
-            Err(refusal) => return Ok(self.ask_for_login(base, &head, Some(&refusal))),
+            Err(refusal) => return Ok(self.ask_for_login(base, client, &head, Some(&refusal))),
         };
         if let Some(delay) = context.quota_delay(Quota::Requests) {
             sleep(delay).await;
         }
-        self.page(context, head, body, activity).await
+        self.page(context, client, head, body, activity).await
     }
 
     /// The handle without a caller, if the broker may serve clients.
@@ -196,6 +196,7 @@ impl ConsoleService {
     async fn page(
         &self,
         mut context: RequestContext,
+        client: &Credentials,
         head: Parts,
         body: Incoming,
         activity: &watch::Sender<Activity>,
@@ -204,13 +205,15 @@ impl ConsoleService {
         let permit = Arc::clone(&self.in_memory).acquire_owned().await.ok();
         let body = read_body(body, FORM_BYTES_MAX).await?;
         if let Err(refusal) = context.admit(Needs::Login) {
-            return Ok(self.ask_for_login(&context, &head, Some(&refusal)));
+            return Ok(self.ask_for_login(&context, client, &head, Some(&refusal)));
         }
         if !head.method.is_safe() {
             activity.send_replace(Activity::Changing);
         }
         let visitor = match context.caller_name() {
-            Some(name) => Visitor::User(name),
+            Some(name) => {
+                Visitor::User { name, has_session: self.session(&context, client, &head).is_some() }
+            }
             None if self.options.logins.are_possible() => Visitor::Anonymous,
             None => Visitor::Open,
         };

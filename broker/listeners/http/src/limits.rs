@@ -36,6 +36,9 @@ pub const LOGIN_FORM_BYTES_MAX: usize = 256 * 1024;
 /// How long a session of the console lasts: a working day.
 pub const SESSION_MS: u64 = 12 * 60 * 60 * 1000;
 
+/// How long a browser keeps the cookie. It outlasts the session, so that the login form can say that the session has expired.
+pub const SESSION_COOKIE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
 /// Sessions of one user on a broker. A further login ends the oldest, so that a script cannot end the sessions of others.
 pub const SESSIONS_PER_USER_MAX: usize = 100;
 

@@ -61,7 +61,7 @@ fn check_host(host: &str, allowed: &[String]) -> Result<(), Rejection> {
     Err(Rejection::new(StatusCode::FORBIDDEN, "Unknown host name", message))
 }
 
-fn is_proxied(headers: &HeaderMap) -> bool {
+pub(super) fn is_proxied(headers: &HeaderMap) -> bool {
     PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
 }
 

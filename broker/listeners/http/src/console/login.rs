@@ -9,9 +9,15 @@ use hyper::header::{COOKIE, HeaderValue, SET_COOKIE, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 
+use super::guards::is_proxied;
 use super::headers::redirect;
 use super::{ConsoleService, Page, Rejection, read_body};
-use crate::limits::{LOGIN_FORM_BYTES_MAX, SESSION_MS};
+use crate::limits::{LOGIN_FORM_BYTES_MAX, SESSION_COOKIE_MS};
+
+const OTHER_BROKER: &str = "Your session belongs to another broker. Log in to this one too. If this recurs, make the proxy keep \
+                            each session on one broker (sticky sessions).";
+const UNMAPPED_CERTIFICATE: &str = "Your client certificate is not mapped to a user. Log in with a password, or ask an \
+                                    administrator to map it; the broker's log has its subject.";
 
 impl ConsoleService {
     /// The handle for the user of the session; without one, for that of the `Authorization` header or the client certificate.
@@ -22,17 +28,28 @@ impl ConsoleService {
         client: &Credentials,
         head: &Parts,
     ) -> Result<RequestContext, Refusal> {
-        let token = session_token(base, head).filter(|_| client.is_encrypted());
-        match token.and_then(|token| self.sessions.find(token, base.clock().now().mono_ms)) {
+        match self.session(base, client, head) {
             Some(session) => client.resume(&session),
             None => client.bind(base).await,
         }
+    }
+
+    /// The login of the request's session, unless that has expired.
+    pub(super) fn session(
+        &self,
+        base: &RequestContext,
+        client: &Credentials,
+        head: &Parts,
+    ) -> Option<RequestContext> {
+        let token = session_token(base, head).filter(|_| client.is_encrypted())?;
+        self.sessions.find(token, base.clock().now().mono_ms)
     }
 
     /// The login form, in place of the page that was requested.
     pub(super) fn ask_for_login(
         &self,
         base: &RequestContext,
+        client: &Credentials,
         head: &Parts,
         refusal: Option<&Refusal>,
     ) -> Page {
@@ -44,14 +61,20 @@ impl ConsoleService {
             }
             Some(refusal) => explain(refusal).1,
             None if had_session => "Your session has expired, or the broker has restarted.".to_owned(),
+            None if is_proxied(&head.headers) && cookie_after(head, &cookie_stem(base)).is_some() => {
+                OTHER_BROKER.to_owned()
+            }
+            None if !client.is_empty() => UNMAPPED_CERTIFICATE.to_owned(),
             None => String::new(),
         };
-        let mut next = head.uri.path_and_query().map_or("", |path| path.as_str());
         if !head.method.is_safe() {
-            (message, next) = (format!("{message} Nothing was changed. Log in, and try again."), "");
+            message.push_str(" Nothing was changed. Log in, and try again.");
         }
+
+        // The login leads back with a GET, which shows the form of a change and never applies it.
+        let next = head.uri.path_and_query().map_or("", |path| path.as_str());
         let status = refusal.map_or(StatusCode::UNAUTHORIZED, |refusal| explain(refusal).0);
-        let page = self.login_form(status, next, message.trim_start());
+        let page = self.login_form(status, "", next, message.trim_start());
         if had_session && has_ended { self.end_session(base, head, page) } else { page }
     }
 
@@ -64,7 +87,7 @@ impl ConsoleService {
     ) -> Result<Page, Rejection> {
         if head.method != Method::POST {
             let next = field(head.uri.query().unwrap_or_default().as_bytes(), "next");
-            return Ok(self.login_form(StatusCode::OK, &next, ""));
+            return Ok(self.login_form(StatusCode::OK, "", &next, ""));
         }
         let form = read_body(body, LOGIN_FORM_BYTES_MAX).await?;
         let (user, next) = (field(&form, "user"), field(&form, "next"));
@@ -72,11 +95,11 @@ impl ConsoleService {
             Ok(context) => {
                 let page = self.end_session(base, head, redirect(&destination(&self.home(), &next)));
                 let token = self.sessions.open(user.trim(), context, base.clock().now().mono_ms);
-                Ok(self.with_cookie(base, page, &token, SESSION_MS / 1000))
+                Ok(self.with_cookie(base, page, &token, SESSION_COOKIE_MS / 1000))
             }
             Err(refusal) => {
                 let (status, message) = explain(&refusal);
-                Ok(self.login_form(status, &next, &message))
+                Ok(self.login_form(status, user.trim(), &next, &message))
             }
         }
     }
@@ -85,9 +108,9 @@ impl ConsoleService {
         self.end_session(base, head, redirect(&format!("{}/login", self.options.path)))
     }
 
-    fn login_form(&self, status: StatusCode, next: &str, message: &str) -> Page {
+    fn login_form(&self, status: StatusCode, user: &str, next: &str, message: &str) -> Page {
         let message = Some(message).filter(|message| !message.is_empty());
-        let mut page = self.pages.login_page(status, &destination(&self.home(), next), message);
+        let mut page = self.pages.login_page(status, user, &destination(&self.home(), next), message);
         if status == StatusCode::UNAUTHORIZED {
             // `Basic` would make the browser show its own dialog.
             page.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"caudal\""));
@@ -115,17 +138,26 @@ impl ConsoleService {
 
 /// Cookies ignore ports, so brokers on one host need different names.
 fn cookie_name(context: &RequestContext) -> String {
-    format!("__Secure-caudal-{:.8}-{}", context.cluster_id(), context.node())
+    format!("{}{}", cookie_stem(context), context.node())
+}
+
+/// The beginning that the cookies of all brokers of the cluster share.
+fn cookie_stem(context: &RequestContext) -> String {
+    format!("__Secure-caudal-{:.8}-", context.cluster_id())
 }
 
 fn session_token<'a>(context: &RequestContext, head: &'a Parts) -> Option<&'a str> {
-    let prefix = format!("{}=", cookie_name(context));
+    cookie_after(head, &format!("{}=", cookie_name(context)))
+}
+
+/// The rest of the first cookie that begins with `prefix`.
+fn cookie_after<'a>(head: &'a Parts, prefix: &str) -> Option<&'a str> {
     // The cookies of other applications on the host may contain any bytes.
     let cookies =
         head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     cookies
         .filter_map(|cookie| str::from_utf8(cookie).ok())
-        .find_map(|cookie| cookie.trim().strip_prefix(&prefix))
+        .find_map(|cookie| cookie.trim().strip_prefix(prefix))
 }
 
 fn field(form: &[u8], name: &str) -> String {
