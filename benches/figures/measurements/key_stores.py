@@ -106,9 +106,9 @@ class CaudalStore(Store):
     def __init__(self, options: argparse.Namespace, keys: int, cluster: Cluster, is_indexed: bool) -> None:
         super().__init__(options, keys, cluster.address, "grpc")
         self.cluster, self.is_indexed = cluster, is_indexed
-        [self.broker] = cluster.brokers
         cluster.must("topic", "create", TOPIC, "-p", str(options.partitions), *(("-c", "key.index=true") if is_indexed else ()))
         cluster.wait_until_well()
+        self.broker = cluster.leader(TOPIC, 0)
 
     @property
     def process(self) -> subprocess.Popen[Any]:
@@ -149,6 +149,20 @@ class CaudalStore(Store):
             "client_us_per_record": run["client_seconds"] * 1e6 / self.keys,
             "peak_memory_mb": run["memory_mb"],
         }
+
+    def fail_over(self) -> float:
+        """Kills the leader of the first partition. Returns the seconds until a get succeeds at another broker."""
+        leader = self.cluster.leader(TOPIC, 0)
+        survivor = next(broker for broker in self.cluster.brokers if broker is not leader)
+        os.sync()
+
+        began = time.time()
+        leader.kill()
+        result = json.loads(output(self.command("first", address=survivor.address, key=self.first_key)))
+
+        leader.start()
+        self.cluster.wait_until_well()
+        return float(result["unix_seconds"]) - began
 
     def index_bytes(self) -> int:
         """Waits until the entries in memory are in files too."""
@@ -211,6 +225,17 @@ def empty_caudal(options: argparse.Namespace, keys: int, is_indexed: bool = True
 def filled_caudal(options: argparse.Namespace, keys: int, is_indexed: bool = True, uses_zstd: bool = False) -> Iterator[CaudalStore]:
     with empty_caudal(options, keys, is_indexed) as store:
         store.write(uses_zstd)
+        store.choose_first_key()
+        yield store
+
+
+@contextmanager
+def replicated_caudal(options: argparse.Namespace, keys: int, is_indexed: bool) -> Iterator[CaudalStore]:
+    """Three brokers. The topic has one partition, because the client writes to one broker."""
+    options = argparse.Namespace(**vars(options) | {"partitions": 1})
+    with running(options, options.caudal, 3, ["kafka.listen=127.0.0.1:0"]) as cluster:
+        store = CaudalStore(options, keys, cluster, is_indexed)
+        store.write()
         store.choose_first_key()
         yield store
 

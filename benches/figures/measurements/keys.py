@@ -9,6 +9,7 @@ zstd      the same for zstd batches of 1 MB before compression
 large     the same for --large-keys
 restart   with --large-keys, the time from the start of the process until a get succeeds, after `kill -9` and after a graceful
           shutdown, with and without the index. NATS has --nats-keys.
+failover  with --large-keys in one partition on three brokers, the time from `kill -9` of its leader until a get succeeds
 produce   the rate of writing --large-keys records to a new topic, with and without the index. records_per_second includes the
           time until the index has caught up.
 disk      the index's bytes per record with --large-keys, after its next checkpoint
@@ -23,11 +24,11 @@ from functools import partial
 
 from .arguments import add_caudal, add_count
 from .builds import Sample
-from .key_stores import Store, empty_caudal, filled_caudal, filled_nats, programs
+from .key_stores import CaudalStore, Store, empty_caudal, filled_caudal, filled_nats, programs, replicated_caudal
 from .results import report
 from .turns import Case, measure_in_turns
 
-ROWS = ("gets", "zstd", "large", "restart", "produce", "disk")
+ROWS = ("gets", "zstd", "large", "restart", "failover", "produce", "disk")
 MANY_KEYS = 100
 WARM_UP_SECONDS = 1
 
@@ -85,6 +86,15 @@ def restart(options: argparse.Namespace) -> None:
             measure_in_turns(options, [({"row": "restart", "system": system, "keys": store.keys}, partial(measure, store))])
 
 
+def failover(options: argparse.Namespace) -> None:
+    def measure(store: CaudalStore) -> Sample:
+        return {"seconds": store.fail_over()}
+
+    for system, is_indexed in {"Caudal": True, "Caudal, no index": False}.items():
+        with replicated_caudal(options, options.large_keys, is_indexed) as store:
+            measure_in_turns(options, [({"row": "failover", "system": system, "keys": store.keys}, partial(measure, store))])
+
+
 def produce(options: argparse.Namespace) -> None:
     def measure(is_indexed: bool) -> Sample:
         with empty_caudal(options, options.large_keys, is_indexed) as store:
@@ -106,6 +116,6 @@ def run(options: argparse.Namespace) -> None:
     needs_nats = bool(options.nats_keys and {"gets", "restart"} & set(options.only))
     with programs(options, needs_nats, "--nats-keys"):
         gets(options)
-        for row in (restart, produce, disk):
+        for row in (restart, failover, produce, disk):
             if row.__name__ in options.only:
                 row(options)
