@@ -22,7 +22,7 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     site.produce(topic, range(7))
 
     tab.open("queues?q=JOBS&sort=lag")
-    expect(tab.rows("Queues").locator(".number")).to_have_text(["7", "0", "0", "7"])
+    expect(tab.rows("Queues").locator(".number")).to_have_text(["–", "7", "0", "0", "0", "7"])
     tab.open("queues?q=absent")
     tab.shows("No queue matches the filter")
     tab.open(f"topics/{failed}/queues")
@@ -31,8 +31,8 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     tab.follow(queue)
     expect(tab.page.get_by_role("heading", level=1)).to_have_text(queue)
     expect(figure(tab, "Lag")).to_have_text("7")
-    expect(tab.main.locator(".figures dt")).to_have_text(["Waiting", "Running", "Failed"])
-    expect(figure(tab, "Waiting")).to_have_text("7for a worker")
+    expect(tab.main.locator(".figures dt")).to_have_text(["Ready", "Leased", "Retrying", "Dead letters"])
+    expect(figure(tab, "Ready")).to_have_text("7for a worker")
     expect(figure(tab, "Accepted")).to_have_text("3")
     expect(figure(tab, "Owner")).not_to_be_empty()
     expect(tab.main.get_by_role("status").first).to_contain_text("receiver")
@@ -121,8 +121,9 @@ def test_failures_are_retried_singly_and_together(tab, site, topic):
     expect(letters.locator("td:nth-child(3) .hint")).to_have_text(["2 attempts"] * 4)
     expect(letters.locator("td:nth-child(3)")).to_contain_text([f"<b>no stock for {job}" for job in jobs])
 
+    tab.follow("Retry 0@2")
     with tab.page.expect_navigation():
-        tab.page.get_by_role("button", name="Retry 0@2").dblclick()
+        tab.page.get_by_role("button", name="Retry").dblclick()
     tab.shows("Retried 1 dead letter")
     expect(letters).to_have_count(3)
     assert "/queue/dead-letters?" in tab.page.url
@@ -171,7 +172,7 @@ def test_failed_jobs_are_found_and_discarded(tab, site, topic):
     tab.press("Discard")
     expect(letters).to_have_count(2)
     tab.follow(queue)
-    expect(figure(tab, "Failed")).to_have_text("2to retry or discard")
+    expect(figure(tab, "Dead letters")).to_have_text("2to retry or discard")
     tab.follow("2")
     tab.follow("Discard all")
     assert shlex.split(tab.equivalent_command())[1:] == ["queue", "discard", queue, "--all"]
@@ -188,7 +189,7 @@ def test_scheduled_jobs_wait_without_lag(tab, site, topic):
     tab.open("queue?id=timer")
     expect(figure(tab, "Lag")).to_have_text("0")
     expect(figure(tab, "Waiting")).to_have_text("5until they are due in due")
-    expect(tab.main.locator(".figures dt")).to_have_text(["Waiting", "Late by", "Failed"])
+    expect(tab.main.locator(".figures dt")).to_have_text(["Waiting", "Late", "Dead letters"])
     expect(tab.rows("Partitions")).to_have_count(1)
     tab.open("queues?q=timer")
     expect(tab.rows("Queues").locator(".number").first).to_have_text("5")
@@ -198,7 +199,7 @@ def test_a_queue_with_delays_lists_its_waiting_jobs(tab, site, topic):
     site.must("queue", "create", "reminders", "--topic", topic, "--delays")
     site.produce(topic, ["<i>remind"], "--deliver-at", "2099-03-01T08:00:00Z")
     tab.open("queue?id=reminders")
-    expect(figure(tab, "Scheduled")).to_have_text("1until they are due")
+    expect(figure(tab, "Waiting")).to_have_text("1until they are due")
     tab.follow("Waiting jobs")
     expect(tab.rows("Waiting jobs")).to_contain_text(["2099-03-01 08:00:00"])
     tab.shows("<i>remind")

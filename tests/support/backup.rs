@@ -91,6 +91,7 @@ impl Site {
     pub fn offsets(&self, group: &str) -> Vec<(String, i64, i64)> {
         let described = self.json(format!("group describe {group}"));
         let partitions = described["groups"][0]["partitions"].as_array().unwrap().iter();
+        let partitions = partitions.filter(|it| !it["committed"].is_null());
         let number = |value: &Value| value.as_i64().unwrap_or_else(|| panic!("{described}"));
         let topic = |it: &Value| it["topic"].as_str().unwrap().to_owned();
         let mut offsets: Vec<_> =

@@ -147,6 +147,17 @@ pub fn encode(fields: &[(&str, &str)]) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
 }
 
+/// Waits until the text of a page, with single spaces in place of its tags, contains all of `expected`. Returns that text.
+#[track_caller]
+pub fn wait_for_words(client: &Client, path: &str, expected: &[&str]) -> String {
+    wait::until(&format!("{path} shows {expected:?}"), || {
+        let body = client.get(&format!("/ui{path}")).body;
+        let texts = body.split('<').filter_map(|part| Some(part.split_once('>')?.1));
+        let words = Vec::from_iter(texts.flat_map(str::split_whitespace)).join(" ");
+        wait::that(words, |words| expected.iter().all(|part| words.contains(part)))
+    })
+}
+
 /// Checks that a page of a broker without a cluster key contains a text.
 pub fn assert_page(broker: &Broker, path: &str, text: &str) {
     Client::of(broker).get(&format!("/ui{path}")).assert(200, text);

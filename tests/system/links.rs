@@ -49,7 +49,7 @@ async fn health_names_missing_links_until_they_connect() {
         let health = wait::that(cluster.run("cluster health"), |health| health.code == 1)?;
         wait::contains(wait::contains(health.stdout, "links-missing")?, &text)
     });
-    assert_page(&cluster.brokers[0], "/", &text);
+    assert_page(&cluster.brokers[0], "/", &text.replace("node", "broker"));
 
     is_blocking.store(false, Ordering::SeqCst);
     cluster.wait_until_healthy();

@@ -3,6 +3,11 @@
 "use strict";
 
 const REFRESH_MS = 10_000;
+/** The age at which a page says that it is not current: if it refreshes itself, and if it does not. */
+const OVERDUE_MS = 15_000;
+const SNAPSHOT_MS = 60_000;
+/** How often the age is checked. */
+const TICK_MS = 1000;
 const REQUEST_MS = 30_000;
 
 const root = document.documentElement;
@@ -70,7 +75,13 @@ async function copy(button) {
   button.textContent = "Copy";
 }
 
-// Periodic refreshes
+// Periodic refreshes, and the notice on a page that is not current
+
+/** When the content was loaded, and why the last refresh has failed. */
+const content = { loadedAt: Date.now(), error: "" };
+
+/** The wall clock also runs while the computer sleeps, but it may be set back. @param {number} time */
+const elapsed = (time) => Math.abs(Date.now() - time);
 
 /** Whether replacing the content would interrupt the user. @param {HTMLElement} main */
 function isInUse(main) {
@@ -78,29 +89,63 @@ function isInUse(main) {
   return Boolean(one(inUse, main)) || Boolean(getSelection()?.toString());
 }
 
-/** @param {HTMLElement} main @param {string} text */
-function markStale(main, text) {
-  const notice = one("#stale") ?? document.createElement("div");
-  Object.assign(notice, { id: "stale", className: "notice warning", role: "status" });
-  notice.textContent = `This page is no longer up to date. ${text}`;
-  one(".heading", main)?.after(notice);
+/** Why the page is not current, or null. It goes by the age, so it holds whatever has kept the page from refreshing.
+ * @param {HTMLElement} main */
+function whyOld(main) {
+  if (content.error) return content.error;
+  if (main.matches("[data-refresh]")) {
+    if (elapsed(content.loadedAt) < OVERDUE_MS) return null;
+    return isInUse(main) ? "Updates pause while you select text or use a control." : "Waiting for the broker.";
+  }
+
+  // A form or the result of a change describes no present state, and a live tail has its own status.
+  const exempt = "form[method=post] :is(input:not([type=hidden]), textarea, select), [data-done], [data-tail][aria-pressed=true]";
+  return elapsed(content.loadedAt) < SNAPSHOT_MS || one(exempt, main) ? null : "It does not update itself.";
+}
+
+/** The notice floats above the page, so that it is always visible and moves nothing. @param {HTMLElement} main */
+function showAge(main) {
+  const why = whyOld(main);
+  const time = new Date(content.loadedAt).toISOString().slice(11, 19);
+  const text = why && `This page is not current: it was loaded at ${time} UTC. ${why}`;
+  if (text === (one("#stale span")?.textContent ?? null)) return;
+
+  one("#stale")?.remove();
+  if (!text) return;
+
+  const tone = main.matches("[data-refresh]") ? "warning" : "neutral";
+  const notice = Object.assign(document.createElement("div"), { id: "stale", className: `notice ${tone}`, role: "status" });
+  notice.append(
+    Object.assign(document.createElement("span"), { textContent: text }),
+    Object.assign(document.createElement("a"), { textContent: "Reload", href: location.pathname + location.search }),
+  );
+  main.after(notice);
 }
 
 /** @param {HTMLElement} main */
 async function refresh(main) {
   const url = new URL(location.href);
   url.searchParams.set("wait", "1");
-  for (let isFirst = true; ; isFirst = false) {
+
+  // A part that is still pending is loaded at once.
+  let triedAt = one("[data-pending]") ? 0 : Date.now();
+  for (; ; await sleep(TICK_MS)) {
     const pending = one("[data-pending]")?.closest(".notice");
-    if (!(pending && isFirst)) await sleep(REFRESH_MS);
-    if (!pending && (document.hidden || isInUse(main))) continue;
+    if (elapsed(triedAt) < REFRESH_MS || (!pending && (document.hidden || isInUse(main)))) continue;
+
     try {
       const fresh = one("main", await load(url));
-      if (fresh && !isInUse(main)) main.replaceChildren(...fresh.children);
-      else if (fresh) pending?.replaceWith(one(".notice", fresh) ?? "");
+      content.error = "";
+      if (fresh && !isInUse(main)) {
+        main.replaceChildren(...fresh.children);
+        content.loadedAt = Date.now();
+      } else if (fresh) pending?.replaceWith(one(".notice", fresh) ?? "");
     } catch (error) {
-      markStale(main, describe(error));
+      content.error = describe(error);
       if (error instanceof Rejected) return;
+    } finally {
+      triedAt = Date.now();
+      showAge(main);
     }
   }
 }
@@ -191,8 +236,9 @@ addEventListener("pageshow", () => {
   for (const form of all("form")) form.ariaBusy = null;
 });
 document.addEventListener("DOMContentLoaded", () => {
-  const main = one("main[data-refresh]");
-  if (main) void refresh(main);
+  const main = one("#main");
+  if (main) setInterval(() => showAge(main), TICK_MS);
+  if (main?.matches("[data-refresh]")) void refresh(main);
   // After a change, a reload must not submit it again.
   const next = one("[data-done] a");
   if (next instanceof HTMLAnchorElement) history.replaceState(null, "", next.href);

@@ -1,6 +1,7 @@
 //! `caudal group describe`.
 
 use caudal_client::administration::groups::GroupDescription;
+use caudal_display::total::Total;
 use serde::Serialize;
 
 use super::partition::{PartitionDocument, partition_table, without_commit};
@@ -50,6 +51,9 @@ struct Found {
     lag_records: i64,
     /// The longest of these lags.
     lag_ms: i64,
+    /// Whether these two are only lower bounds.
+    is_lag_partial: bool,
+    omits_topics: bool,
     /// Their lag counts from the log start.
     partitions_without_commit: usize,
     members: Vec<member::MemberDocument>,
@@ -89,6 +93,10 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 fn found(group: GroupDescription) -> Found {
     let partitions_without_commit = without_commit(&group.partitions);
     let partitions = PartitionDocument::all(group.partitions);
+    let lags = || partitions.iter().map(PartitionDocument::known_lag);
+    let records = Total::sum(lags().map(|lag| Some(lag?.0))).partial_if(group.omits_topics);
+    let ms = Total::highest(lags().map(|lag| Some(lag?.1)));
+
     Found {
         name: group.summary.name,
         kind: words::kind(group.summary.kind),
@@ -96,8 +104,10 @@ fn found(group: GroupDescription) -> Found {
         coordinator: group.summary.coordinator,
         epoch: group.epoch,
         assignor: group.assignor,
-        lag_records: partitions.iter().filter_map(|p| p.lag_records).sum(),
-        lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().unwrap_or(0),
+        lag_records: records.min,
+        lag_ms: ms.min,
+        is_lag_partial: !records.is_exact(),
+        omits_topics: group.omits_topics,
         partitions_without_commit,
         members: group.members.into_iter().map(member::document).collect(),
         partitions,
@@ -123,8 +133,13 @@ fn show(context: &Context, groups: &[GroupDocument]) -> Result<(), Failure> {
         let kind = if group.assignor.is_empty() { String::new() } else { format!(", {}", group.assignor) };
         facts.row(["kind".to_owned(), format!("{}{kind}", group.kind)]);
         facts.row(["coordinator".to_owned(), format!("node {}", group.coordinator)]);
-        let behind = counted(group.lag_records.unsigned_abs(), "record");
-        facts.row(["lag".to_owned(), format!("{behind}, {}", show_duration(group.lag_ms))]);
+        let lag = Total::exact(group.lag_records).partial_if(group.is_lag_partial).show(|records| {
+            format!("{}, {}", counted(records.unsigned_abs(), "record"), show_duration(group.lag_ms))
+        });
+        facts.row(["lag".to_owned(), lag]);
+        if group.omits_topics {
+            facts.row(["omitted".to_owned(), "topics that you may not describe".to_owned()]);
+        }
         if group.partitions_without_commit > 0 {
             let partitions = counted(group.partitions_without_commit as u64, "partition");
             facts.row(["no commit".to_owned(), format!("{partitions}, whose lag counts from the log start")]);

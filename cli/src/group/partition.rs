@@ -17,8 +17,8 @@ pub(super) struct PartitionDocument {
     metadata: String,
     log_start: i64,
     high_watermark: i64,
-    pub(super) lag_records: Option<i64>,
-    pub(super) lag_ms: Option<i64>,
+    lag_records: Option<i64>,
+    lag_ms: Option<i64>,
     pub(super) error: Option<ErrorDocument>,
 }
 
@@ -27,6 +27,11 @@ impl PartitionDocument {
     pub(super) fn all(partitions: Vec<GroupPartition>) -> Vec<PartitionDocument> {
         let there = partitions.into_iter().filter(|partition| !partition.topic.is_empty());
         there.map(PartitionDocument::new).collect()
+    }
+
+    /// The lag in records and in ms. An offset beyond the end of the log says nothing about it.
+    pub(super) fn known_lag(&self) -> Option<(i64, i64)> {
+        self.lag_records.zip(self.lag_ms).filter(|_| self.committed <= Some(self.high_watermark))
     }
 
     fn new(partition: GroupPartition) -> PartitionDocument {
@@ -63,8 +68,8 @@ pub(super) fn partition_table(partitions: &[PartitionDocument]) -> Table {
             place.member.clone().unwrap_or("-".to_owned()),
             place.committed.map_or("-".to_owned(), |offset| offset.to_string()),
             if known { place.high_watermark.to_string() } else { "?".to_owned() },
-            place.lag_records.map_or("?".to_owned(), |lag| lag.to_string()),
-            place.lag_ms.map_or("?".to_owned(), show_duration),
+            place.known_lag().map_or("?".to_owned(), |(records, _)| records.to_string()),
+            place.known_lag().map_or("?".to_owned(), |(_, ms)| show_duration(ms)),
         ]);
     }
     table

@@ -59,15 +59,18 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let description = admin.describe_queue(&args.name).await?;
     let summary = Summary::new(&description);
-    let is_complete = description.lag.is_some();
+    let is_complete = description.lag.is_some() || description.partitions.iter().all(|it| it.lag.is_some());
     if context.json {
         context.print_json(&document(description, summary))?;
     } else {
         print(
             tables(&description, summary).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes(),
         )?;
-        for problem in description.findings.iter().filter(|finding| finding.is_problem) {
-            context.note(&problem.message);
+        for finding in &description.findings {
+            // If a leader has not responded, the error says why the lag is unknown.
+            if finding.is_problem || (finding.kind == "lag_unknown" && is_complete) {
+                context.note(&finding.message);
+            }
         }
     }
     if !is_complete {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use caudal_client::administration::queues::{
     Queue, QueueCounts, QueueDescription, QueueFinding, QueueForwarding,
 };
+use caudal_display::total::Total;
 use caudal_proto::timer::user_filter;
 use serde::Serialize;
 
@@ -57,7 +58,8 @@ pub(super) struct Summary {
     pub(super) definition: Definition,
     coordinator: i32,
     lag: Option<i64>,
-    ready: u64,
+    ready: i64,
+    ready_max: Option<i64>,
     leased: u64,
     delayed: u64,
     dead: u64,
@@ -70,17 +72,28 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) const COLUMNS: [&str; 9] =
-        ["queue", "kind", "topics", "lag", "leased", "retrying", "dead", "coordinator", "dead-letters"];
+    pub(super) const COLUMNS: [&str; 10] = [
+        "queue",
+        "kind",
+        "topics",
+        "lag",
+        "ready",
+        "leased",
+        "retrying",
+        "dead",
+        "coordinator",
+        "dead-letters",
+    ];
 
     pub(super) fn new(description: &QueueDescription) -> Self {
-        let QueueCounts { ready, leased, delayed, dead, parked_keys, .. } = description.counts;
-        let QueueDescription { coordinator, lag, dead_letters, .. } = *description;
+        let QueueCounts { leased, delayed, dead, parked_keys, .. } = description.counts;
+        let QueueDescription { coordinator, lag, ready_min, ready_max, dead_letters, .. } = *description;
         Summary {
             definition: Definition::new(&description.queue),
             coordinator,
             lag,
-            ready,
+            ready: ready_min,
+            ready_max,
             leased,
             delayed,
             dead,
@@ -102,14 +115,17 @@ impl Summary {
         }
     }
 
-    pub(super) fn cells(&self) -> [String; 9] {
+    pub(super) fn cells(&self) -> [String; 10] {
         let Definition { name, kind, .. } = &self.definition;
         let [leased, delayed, dead] = [self.leased, self.delayed, self.dead].map(|count| count.to_string());
+        let ready = Total { min: self.ready, max: self.ready_max };
+
         [
             name.clone(),
             (*kind).to_owned(),
             self.definition.topics(),
             number(self.lag),
+            ready.show(|count| count.to_string()),
             leased,
             delayed,
             dead,
@@ -156,8 +172,9 @@ impl Finding {
     }
 }
 
+/// An unknown number is a question mark.
 pub(super) fn number(value: Option<i64>) -> String {
-    value.map_or("-".to_owned(), |value| value.to_string())
+    value.map_or("?".to_owned(), |value| value.to_string())
 }
 
 pub(super) fn or_dash(text: String) -> String {

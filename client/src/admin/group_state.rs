@@ -86,8 +86,11 @@ pub struct GroupDescription {
     pub assignor: String,
     /// Its members, by id.
     pub members: Vec<GroupMember>,
-    /// Partitions that are assigned to a member or have a committed offset, by topic and number.
+    /// Partitions that are assigned to a member or have a committed offset, by topic and number. Without members, also the other
+    /// partitions of those topics, unless they are empty.
     pub partitions: Vec<GroupPartition>,
+    /// Whether it also reads topics that the user may not describe. They are missing above.
+    pub omits_topics: bool,
 }
 
 /// A member of a group.

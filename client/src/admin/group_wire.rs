@@ -39,6 +39,7 @@ pub(super) fn description(answer: wire::DescribeGroupResponse) -> Result<GroupDe
         assignor: answer.assignor,
         members: answer.members.into_iter().map(member).collect(),
         partitions: partitions?,
+        omits_topics: answer.omits_topics,
     })
 }
 

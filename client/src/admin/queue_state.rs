@@ -123,8 +123,12 @@ pub struct QueueDescription {
     pub queue: Queue,
     /// The node id of its coordinator.
     pub coordinator: i32,
-    /// The sum over its partitions; `None` if the lag of any partition is unknown.
+    /// The sum over its partitions; `None` if the lag of any partition is unknown, or if the user may not describe a topic.
     pub lag: Option<i64>,
+    /// At least this many jobs are ready for a worker, including those that the queue has not read yet.
+    pub ready_min: i64,
+    /// At most this many are. It is higher if the filter may skip unread records, and `None` if it is unknown.
+    pub ready_max: Option<i64>,
     /// Its unfinished records, by state.
     pub counts: QueueCounts,
     /// Its counters.

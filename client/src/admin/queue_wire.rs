@@ -60,6 +60,9 @@ pub(super) fn description(response: wire::QueueDescription) -> Result<QueueDescr
         queue: queue(response.queue.ok_or_else(|| malformed("the description has no queue"))?)?,
         coordinator: response.coordinator,
         lag: response.lag,
+        // An older broker sends no bounds.
+        ready_min: response.ready_max.map_or(ready.cast_signed(), |_| response.ready_min),
+        ready_max: response.ready_max,
         counts: QueueCounts { ready, leased, delayed, dead, parked_keys },
         totals: QueueTotals { delivered, accepted, released, expired, dead_lettered, dropped, removed },
         partitions: response.partitions.into_iter().map(partition).collect::<Result<_, _>>()?,

@@ -14,4 +14,5 @@ pub mod size;
 pub mod time;
 pub mod toml;
 pub mod topic_change;
+pub mod total;
 pub mod units;

@@ -5,6 +5,7 @@ mod dead_letters;
 mod exposure;
 mod import_mode;
 mod keys;
+mod lag;
 mod login;
 mod losses;
 mod validation;

@@ -115,4 +115,5 @@ async fn explain_names_an_offset_beyond_the_end() {
     let text = stage.ok("group explain g").split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("beyond the end of the log in t:0 (committed 500, end 3)"), "{text}");
     assert!(!text.contains("No records are waiting"), "{text}");
+    assert_eq!(stage.json("group describe g")["groups"][0]["is_lag_partial"], true);
 }

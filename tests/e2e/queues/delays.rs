@@ -382,9 +382,9 @@ fn the_console_creates_one_queue_and_lists_its_waiting_jobs() {
     let page = console.get("/ui/queue/waiting?id=jobs");
     page.assert(200, "2099-03-01T08:00:00");
     page.assert(200, "&lt;b&gt;job");
-    console.get("/ui/queue?id=jobs").assert(200, "Scheduled");
+    console.get("/ui/queue?id=jobs").assert(200, "<dt>Waiting</dt><dd>1<");
     let list = console.get("/ui/queues");
-    list.assert(200, "1 scheduled");
+    list.assert(200, r#"<td class="number wide">1</td><td class="number">0</td>"#);
     assert!(!list.body.contains("jobs.timer"), "{}", list.body);
     console
         .post("/ui/queue/seek?id=jobs", &[("to", "start"), ("step", "preview")])

@@ -37,7 +37,7 @@ fn lags(statistics: &GetStatisticsResponse) -> Vec<(&str, &str, i64)> {
     statistics.lags.iter().map(|lag| (&*lag.group_id, &*lag.topic, lag.lag_records)).collect()
 }
 
-/// Two topics with two records in each partition, and three groups that have read one record of partition 1.
+/// Two topics with two records in each partition, and three groups that have read all but one record of partition 1.
 async fn with_traffic() -> Secured {
     let secured = Secured::start(3, &[]);
     for topic in ["shown", "hidden"] {
@@ -50,8 +50,13 @@ async fn with_traffic() -> Secured {
         }
     }
     for (group, topic) in [("own", "shown"), ("mixed", "shown"), ("mixed", "hidden"), ("foreign", "shown")] {
-        let offsets =
-            vec![v1::OffsetToCommit { topic: topic.into(), partition: 1, offset: 1, ..Default::default() }];
+        let commit = |(partition, offset)| v1::OffsetToCommit {
+            topic: topic.into(),
+            partition,
+            offset,
+            ..Default::default()
+        };
+        let offsets = [(0, 2), (1, 1), (2, 2)].map(commit).into();
         let request = v1::CommitOffsetsRequest { group_id: group.into(), offsets, ..Default::default() };
         let mut brokers = (0..3).cycle().map(|broker| secured.operator_at(broker));
         wait::until_async("the offset is committed", async || {

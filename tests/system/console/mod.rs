@@ -3,5 +3,6 @@
 mod dead_letters;
 mod exposure;
 mod login;
+mod outages;
 mod permissions;
 mod webhooks;

@@ -11,6 +11,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
     Action, Counts, Definition, Holder, Partition, Progress, Request, Status, Totals,
 };
+use caudal_proto::delay::waiting_topic;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::task::JoinSet;
@@ -21,6 +22,7 @@ use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
 use super::owner::push_host;
 use super::positions::{end_of, partitions_of};
+use super::ready::{self, UnreadScan};
 use crate::QueueContext;
 
 /// The offsets of the partitions whose leaders have responded, by partition and the offset from which a queue has yet to read.
@@ -53,6 +55,10 @@ impl QueueContext {
             let status = self.status(&request.queue, request.with_finished).await?;
             let logs = self.logs_of(std::slice::from_ref(&status)).await;
             let mut description = self.queue_description(&status, &logs);
+            // Backups and standbys need only the positions.
+            if !request.with_finished {
+                UnreadScan::new(self, &logs).narrow(&mut description, &status).await;
+            }
             description.findings =
                 findings(&status, &description, &logs, |topic| self.api.topic_id(topic).is_some());
             // These follow the other problems, and precede "No lag."
@@ -80,8 +86,14 @@ impl QueueContext {
             if coordinator_partitions(self.api.views()).is_empty() {
                 return Err(Refusal::LeaderNotReady.into());
             }
-            let (statuses, errors) = self.all_statuses().await;
-            let queues = self.summaries(statuses, request.with_lag).await;
+            let (mut statuses, errors) = self.all_statuses().await;
+            let (mut queues, logs) = self.summarize(&mut statuses, request.with_lag).await;
+
+            let mut scan = UnreadScan::new(self, &logs);
+            for (description, status) in queues.iter_mut().zip(&statuses) {
+                scan.narrow(description, status).await;
+            }
+
             let mut response = v1::ListQueuesResponse { queues, errors };
             self.add_delays(&mut response);
             Ok(response)
@@ -169,12 +181,22 @@ impl QueueContext {
         mut statuses: Vec<Status>,
         with_lag: bool,
     ) -> Vec<v1::QueueDescription> {
+        self.summarize(&mut statuses, with_lag).await.0
+    }
+
+    /// Leaves in `statuses` the queues that the caller may describe, in the order of their summaries.
+    async fn summarize(
+        &self,
+        statuses: &mut Vec<Status>,
+        with_lag: bool,
+    ) -> (Vec<v1::QueueDescription>, Logs) {
         statuses.retain(|status| self.api.may(Right::group(Operation::Describe, &status.name)));
         statuses.sort_by(|one, other| one.name.cmp(&other.name));
-        let logs = if with_lag { self.logs_of(&statuses).await } else { Logs::new() };
+        let logs = if with_lag { self.logs_of(statuses).await } else { Logs::new() };
         let summary =
             |status| v1::QueueDescription { partitions: Vec::new(), ..self.queue_description(status, &logs) };
-        self.api.steps().map(&statuses, summary).await
+        let summaries = self.api.steps().map(&*statuses, summary).await;
+        (summaries, logs)
     }
 
     /// Also reads the dead letters that [`QueueContext::dead_letters`] counts.
@@ -253,9 +275,19 @@ impl QueueContext {
             dead_letters_expired: self.dead_letters_expired(status, logs),
             push_host: push_host(&status.definition).unwrap_or_default(),
             owner_problem: self.owner_problem(&status.name, &status.definition).unwrap_or_default(),
-            forwarding: None,
-            delays: None,
+            ..Default::default()
         };
-        self.with_forwarding(description, status, logs)
+        let mut description = self.with_forwarding(description, status, logs);
+        description.lag = description.lag.filter(|_| !self.omits_input(status));
+        ready::set_bounds(&mut description, status);
+        description
+    }
+
+    /// Whether the caller may not see a topic whose records count as lag.
+    fn omits_input(&self, status: &Status) -> bool {
+        let waiting = status.definition.forward_to().map(|_| waiting_topic(&status.name));
+        let topics = self.live_topics(&status.definition);
+        let mut inputs = topics.iter().filter(|topic| waiting.as_deref() != Some(&*topic.name));
+        inputs.any(|topic| !self.may_see(&status.name, &topic.name))
     }
 }

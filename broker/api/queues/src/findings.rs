@@ -5,6 +5,7 @@ use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Counts, Partition, Status};
 use caudal_display::counted::counted;
 use caudal_display::escape::shell_word;
+use caudal_display::total::Total;
 use caudal_proto::queue::ALLOW_COMPACTED;
 use caudal_proto::v1;
 
@@ -89,9 +90,10 @@ pub(super) fn findings(
     }
     findings.extend(super::forward::findings(status, description));
     if description.forwarding.is_none() {
-        findings.extend((!is_waiting).then(|| activity(status, description.lag)));
+        findings.extend((!is_waiting).then(|| activity(status, description)));
         findings.extend(oldest_record(status).filter(|_| sees_all));
     }
+    findings.extend(unknown_lag(description));
     findings.extend(counts(status, description.totals.unwrap_or_default().removed));
     if !status.inexact.is_empty() {
         let message = format!(
@@ -141,16 +143,32 @@ fn dead_letters(status: &Status, count: u64) -> v1::QueueFinding {
     finding("dead_letters", true, message)
 }
 
-fn activity(status: &Status, lag: Option<i64>) -> v1::QueueFinding {
-    let Counts { ready, leased, delayed, .. } = status.counts;
-    if lag == Some(0) {
+fn unknown_lag(description: &v1::QueueDescription) -> Option<v1::QueueFinding> {
+    if description.lag.is_some() {
+        return None;
+    }
+
+    let why = match description.partitions.iter().find(|it| it.lag.is_none()) {
+        Some(v1::QueuePartition { topic, partition, .. }) => {
+            format!("the leader of {topic}:{partition} did not respond: see `caudal cluster health`")
+        }
+        None => "the queue reads topics that you may not describe".to_owned(),
+    };
+    Some(finding("lag_unknown", false, format!("The lag is unknown, because {why}.")))
+}
+
+fn activity(status: &Status, description: &v1::QueueDescription) -> v1::QueueFinding {
+    let Counts { leased, delayed, .. } = status.counts;
+    if description.lag == Some(0) {
         finding("no_lag", false, "No lag.".to_owned())
     } else if status.has_receivers || leased > 0 {
         let (leased, holders) = (counted(leased, "record"), counted(status.holders.len() as u64, "receiver"));
+        let ready = Total { min: description.ready_min, max: description.ready_max };
+        let ready = ready.show(|count| count.to_string());
         finding(
             "working",
             false,
-            format!("{leased} leased to {holders}, {ready} ready, and {delayed} waiting for a retry."),
+            format!("{leased} leased to {holders}. Ready: {ready}. Retrying: {delayed}."),
         )
     } else if status.definition.annotations.contains_key(PUSH_ENDPOINT) {
         let message =

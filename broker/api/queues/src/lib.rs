@@ -29,6 +29,7 @@ mod owner;
 mod pages;
 mod positions;
 mod reading;
+mod ready;
 mod reasons;
 mod receive;
 mod redrive;

@@ -183,6 +183,11 @@ pub(super) const WAITING_JOB_BYTES: usize = 1024;
 pub(super) const WAITING_SCAN_BYTES: u64 = 64 * 1024 * 1024;
 pub(super) const WAITING_SCAN_MS: u64 = 5_000;
 
+/// To count ready jobs, one list or description reads this many bytes of unread records, or for this many ms. Beyond that, it
+/// reports a range.
+pub(super) const READY_SCAN_BYTES: u64 = 8 * 1024 * 1024;
+pub(super) const READY_SCAN_MS: u64 = 1_000;
+
 /// How often a broker asks whether queues need the expired records of its partitions.
 pub(crate) const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -90,25 +90,39 @@ pub(crate) async fn describe(
     context: &RequestContext,
     group: &GroupName,
 ) -> Result<GroupDescription, Refusal> {
+    Ok(describe_shown(context, group).await?.0)
+}
+
+/// As [`describe`], and whether it has left out a topic.
+pub(super) async fn describe_shown(
+    context: &RequestContext,
+    group: &GroupName,
+) -> Result<(GroupDescription, bool), Refusal> {
     let GroupReply::Group(mut group) =
         context.coordinate(group, GroupRequest::Describe(group.clone())).await?
     else {
         return Err(mismatched_reply());
     };
     classic_consumers::decode_members(&context.views.catalog(), &mut group);
-    let is_shown = |id: &PartitionId| context.shows_topic_id(id.topic);
+
+    let mut omits_topics = false;
+    let mut is_shown = |id: &PartitionId| {
+        let is_shown = context.shows_topic_id(id.topic);
+        omits_topics |= !is_shown;
+        is_shown
+    };
     group.offsets.retain(|(id, _)| is_shown(id));
-    group.unassigned.retain(is_shown);
+    group.unassigned.retain(&mut is_shown);
     for member in &mut group.members {
         if !member.subscription.topics.iter().all(|topic| context.shows_topic(topic)) {
             // The bytes of a classic member name its topics too.
             (member.metadata, member.assignment) = Default::default();
         }
         member.subscription.topics.retain(|topic| context.shows_topic(topic));
-        member.assigned.retain(is_shown);
-        member.releasing.retain(is_shown);
+        member.assigned.retain(&mut is_shown);
+        member.releasing.retain(&mut is_shown);
     }
-    Ok(*group)
+    Ok((*group, omits_topics))
 }
 
 impl RequestContext {

@@ -1,10 +1,11 @@
 //! `DescribeGroup`: the members, their partitions, and the lag of each partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{CommittedOffset, GroupDescription};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1::list_offsets_item::At;
@@ -44,8 +45,8 @@ pub(super) async fn describe(
     group: &GroupName,
 ) -> Result<v1::DescribeGroupResponse, Refusal> {
     let _turn = context.describing.take(context.caller.address).await;
-    let group = coordinator::describe(context, group).await?;
-    let read = read_by(&group);
+    let (group, omits_topics) = coordinator::describe_shown(context, group).await?;
+    let read = counted_in_lag(&context.views, &group);
     let places: Vec<_> = read.iter().map(|(id, committed)| (*id, oldest(*committed))).collect();
     let found = cluster_offsets::find(context, &places).await;
     let held = holders(&group);
@@ -66,8 +67,11 @@ pub(super) async fn describe(
             || context.views.topic_by_id(id.topic).is_some_and(|topic| topic.config.compacts);
         with_lag(v1::PartitionLag { is_gap_expected, ..told }, found, now_ms)
     });
+    let partitions =
+        partitions.filter(|it| !is_untouched(group.members.len(), it.committed_offset, it.lag_records));
     Ok(v1::DescribeGroupResponse {
         partitions: partitions.collect(),
+        omits_topics,
         group: Some(responses::summary(&group.summary, context.node())),
         group_epoch: group.epoch,
         members: group.members.iter().map(|member| responses::member(&context.views, member)).collect(),
@@ -93,12 +97,35 @@ fn with_lag(told: v1::PartitionLag, found: FoundOffset, now_ms: i64) -> v1::Part
 }
 
 /// Every partition that the group reads or has committed, with its committed offset.
-pub(crate) fn read_by(group: &GroupDescription) -> BTreeMap<PartitionId, Option<&CommittedOffset>> {
+pub(super) fn read_by(group: &GroupDescription) -> BTreeMap<PartitionId, Option<&CommittedOffset>> {
     let of_members = group.members.iter().flat_map(|member| member.assigned.iter().chain(&member.releasing));
     let mut all: BTreeMap<PartitionId, Option<&CommittedOffset>> =
         of_members.chain(&group.unassigned).map(|id| (*id, None)).collect();
     all.extend(group.offsets.iter().map(|(id, committed)| (*id, Some(committed))));
     all
+}
+
+/// As [`read_by`]. A group without members has no assignment, but its next member gets all partitions of its topics, also those
+/// that were added after the last commit.
+pub(crate) fn counted_in_lag<'a>(
+    views: &Views,
+    group: &'a GroupDescription,
+) -> BTreeMap<PartitionId, Option<&'a CommittedOffset>> {
+    let mut all = read_by(group);
+    if group.members.is_empty() {
+        let topics: BTreeSet<_> = all.keys().map(|id| id.topic).collect();
+        for topic in topics.into_iter().filter_map(|id| views.topic_by_id(id)) {
+            for (id, _) in topic.placements() {
+                all.entry(id).or_default();
+            }
+        }
+    }
+    all
+}
+
+/// Whether one of these partitions has no member, no commit and no records. It is not reported.
+pub(crate) fn is_untouched(members: usize, committed: Option<i64>, lag_records: Option<i64>) -> bool {
+    members == 0 && committed.is_none() && lag_records == Some(0)
 }
 
 /// The oldest record that is not committed; the first record if nothing is.

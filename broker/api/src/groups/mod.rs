@@ -45,7 +45,7 @@ pub use self::commit::not_committed;
 pub use self::coordinator::group as group_name;
 pub use self::host::MemberHost;
 pub use self::member_client::{MemberClient, member_id};
-pub use self::page::{GroupPage, GroupQuery, ListedGroup};
+pub use self::page::{GroupOrder, GroupPage, GroupQuery, ListedGroup};
 pub use self::subscribing::{assignor, unquoted as unquoted_pattern};
 
 /// What a broker keeps in memory for groups, shared by all shards.

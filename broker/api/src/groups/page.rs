@@ -4,17 +4,26 @@ use std::cmp::Reverse;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
+use caudal_display::total::Total;
 use caudal_proto::v1;
 
 use crate::RequestContext;
 use crate::access::Needs;
 
+/// By id, or with the highest lag first.
+#[derive(Debug, Clone, Copy, Default)]
+pub enum GroupOrder {
+    #[default]
+    Id,
+    LagRecords,
+    LagTime,
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct GroupQuery {
     /// A part of the group's id, in any case.
     pub contains: String,
-    /// The highest lag in time comes first. Otherwise groups are ordered by id.
-    pub by_lag: bool,
+    pub order: GroupOrder,
     pub skip: usize,
     pub limit: usize,
 }
@@ -24,17 +33,19 @@ pub struct GroupPage {
     pub groups: Vec<ListedGroup>,
     /// How many groups match the query.
     pub total: usize,
-    /// Which groups or lags are missing, and why.
+    /// The coordinators that did not respond. Their groups are missing, also from the total.
+    pub errors: Vec<v1::PartitionError>,
+    /// Which lags are missing, and why.
     pub warnings: Vec<String>,
 }
 
-/// A group, with its lag in the topics that the caller may describe. It has no lag before its first survey, and without such topics.
-#[derive(Debug, Clone, Default)]
+/// A group, with the topics that the caller may describe. Its lag in other topics is unknown, as is all lag before its first survey.
+#[derive(Debug, Clone)]
 pub struct ListedGroup {
     pub summary: v1::GroupSummary,
     pub topics: Vec<String>,
-    pub lag_records: Option<i64>,
-    pub lag_ms: Option<i64>,
+    pub lag_records: Total,
+    pub lag_ms: Total,
 }
 
 impl RequestContext {
@@ -55,8 +66,8 @@ impl RequestContext {
         let missing = missing.map(|broker| {
             format!("the lag of the groups on broker {} is missing: {}", broker.node_id, broker.reason)
         });
-        let warnings = listed.errors.iter().map(|error| error.message.clone()).chain(missing).collect();
-        Ok(GroupPage { warnings, ..page(listed.groups, &statistics.lags, query) })
+        let warnings = missing.collect();
+        Ok(GroupPage { errors: listed.errors, warnings, ..page(listed.groups, &statistics.lags, query) })
     }
 }
 
@@ -66,23 +77,26 @@ fn page(groups: Vec<v1::GroupSummary>, lags: &[v1::GroupLag], query: &GroupQuery
     let with_lag = |summary: v1::GroupSummary| {
         let from = lags.partition_point(|lag| lag.group_id < summary.group_id);
         let own = &lags[from..lags.partition_point(|lag| lag.group_id <= summary.group_id)];
+        let is_partial = own.is_empty() || own.iter().any(|lag| lag.is_partial || lag.omits_topics);
         ListedGroup {
             topics: own.iter().map(|lag| lag.topic.clone()).collect(),
-            lag_records: own.iter().map(|lag| lag.lag_records).reduce(i64::saturating_add),
-            lag_ms: own.iter().map(|lag| lag.lag_ms).max(),
+            lag_records: Total::sum(own.iter().map(|lag| Some(lag.lag_records))).partial_if(is_partial),
+            lag_ms: Total::highest(own.iter().map(|lag| Some(lag.lag_ms))).partial_if(is_partial),
             summary,
         }
     };
     let matching = groups.into_iter().filter(|group| group.group_id.to_lowercase().contains(&part));
     let mut groups: Vec<_> = matching.map(with_lag).collect();
-    if query.by_lag {
-        groups.sort_by_key(|group| Reverse((group.lag_ms, group.lag_records)));
+    match query.order {
+        GroupOrder::Id => {}
+        GroupOrder::LagRecords => groups.sort_by_key(|it| Reverse((it.lag_records.rank(), it.lag_ms.rank()))),
+        GroupOrder::LagTime => groups.sort_by_key(|it| Reverse((it.lag_ms.rank(), it.lag_records.rank()))),
     }
     let total = groups.len();
     GroupPage {
         groups: groups.into_iter().skip(query.skip).take(query.limit).collect(),
         total,
-        warnings: Vec::new(),
+        ..GroupPage::default()
     }
 }
 
@@ -94,28 +108,31 @@ mod tests {
     fn a_page_is_cut_after_filtering_and_sorting_by_the_lag_of_all_topics() {
         let groups =
             ["A1", "a2", "a3", "b"].map(|id| v1::GroupSummary { group_id: id.into(), ..Default::default() });
-        let lags = [("A1", "t", 1, 10), ("a3", "t", 2, 5), ("a3", "u", 3, 20), ("b", "t", 9, 99)].map(
+        let lags = [("A1", "t", 1, 30), ("a3", "t", 2, 5), ("a3", "u", 3, 20), ("b", "t", 9, 99)].map(
             |(group, topic, lag_records, lag_ms)| v1::GroupLag {
                 group_id: group.into(),
                 topic: topic.into(),
                 lag_records,
                 lag_ms,
+                ..Default::default()
             },
         );
-        let shown = |by_lag, skip| {
+        let shown = |order, skip| {
             let page =
-                page(groups.to_vec(), &lags, &GroupQuery { contains: "A".into(), by_lag, skip, limit: 2 });
+                page(groups.to_vec(), &lags, &GroupQuery { contains: "A".into(), order, skip, limit: 2 });
             assert_eq!(page.total, 3);
             let row = |one: ListedGroup| {
-                (one.summary.group_id, one.topics.concat(), one.lag_records.zip(one.lag_ms))
+                (one.summary.group_id, one.topics.concat(), one.lag_records.max.zip(one.lag_ms.max))
             };
             page.groups.into_iter().map(row).collect::<Vec<_>>()
         };
-        let first = ("A1".to_owned(), "t".to_owned(), Some((1, 10)));
+        let first = ("A1".to_owned(), "t".to_owned(), Some((1, 30)));
         let second = ("a2".to_owned(), String::new(), None);
-        assert_eq!(shown(false, 0), [first.clone(), second.clone()]);
-        assert_eq!(shown(true, 0), [("a3".into(), "tu".into(), Some((5, 20))), first]);
-        assert_eq!(shown(true, 2), [second]);
-        assert!(shown(true, usize::MAX).is_empty());
+        let third = ("a3".to_owned(), "tu".to_owned(), Some((5, 20)));
+        assert_eq!(shown(GroupOrder::Id, 0), [first.clone(), second.clone()]);
+        assert_eq!(shown(GroupOrder::LagRecords, 0), [third.clone(), first.clone()]);
+        assert_eq!(shown(GroupOrder::LagTime, 0), [first, third]);
+        assert_eq!(shown(GroupOrder::LagRecords, 2), [second]);
+        assert!(shown(GroupOrder::LagRecords, usize::MAX).is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! Surveys all groups and queues that this broker coordinates every few seconds: for the metrics, and for `ExplainGroup`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) async fn run(context: RequestContext) {
     }
 }
 
-/// One survey. Brokers that do not answer are left out.
+/// One survey. The partitions of a broker that does not respond are left out, and their topics are marked.
 async fn look(context: &RequestContext) -> GroupsLook {
     let mut all: Vec<(PartitionId, GroupSummary)> = Vec::new();
     for home in coordinators::partitions(&context.views) {
@@ -45,7 +45,7 @@ async fn look(context: &RequestContext) -> GroupsLook {
     let mut places: Vec<(PartitionId, At)> = Vec::new();
     for (home, summary) in all {
         let Ok(group) = coordinator::describe(context, &summary.group).await else { continue };
-        let read = describe::read_by(&group);
+        let read = describe::counted_in_lag(&context.views, &group);
         if asked.len() + read.len() > GROUP_LOOK_PARTITIONS_MAX {
             continue;
         }
@@ -55,13 +55,25 @@ async fn look(context: &RequestContext) -> GroupsLook {
             places.push((id, describe::oldest(committed)));
         }
         let members = group.members.len();
-        groups.insert(name, GroupLook { home, members, partitions: BTreeMap::new() });
+        let look = GroupLook { home, members, partitions: BTreeMap::new(), partial_topics: BTreeSet::new() };
+        groups.insert(name, look);
     }
     let found = cluster_offsets::find(context, &places).await;
     let now = context.clock.now();
     for (((name, committed), (id, _)), found) in asked.into_iter().zip(places).zip(found) {
-        let (Ok(found), Some(topic)) = (found, context.views.topic_by_id(id.topic)) else { continue };
+        let Some((group, topic)) = groups.get_mut(&name).zip(context.views.topic_by_id(id.topic)) else {
+            continue;
+        };
+        // An offset beyond the end of the log says nothing about the lag either.
+        if !found.as_ref().is_ok_and(|found| committed <= Some(found.high_watermark)) {
+            group.partial_topics.insert(Arc::from(&*topic.name));
+        }
+
+        let Ok(found) = found else { continue };
         let lag = Lag::of(committed, &found, now.wall_ms);
+        if describe::is_untouched(group.members, committed, Some(lag.records)) {
+            continue;
+        }
         let partition = PartitionLook {
             topic: Arc::from(&*topic.name),
             committed,
@@ -70,9 +82,7 @@ async fn look(context: &RequestContext) -> GroupsLook {
             lag_records: lag.records,
             lag_ms: lag.ms,
         };
-        if let Some(group) = groups.get_mut(&name) {
-            group.partitions.insert(id, partition);
-        }
+        group.partitions.insert(id, partition);
     }
     GroupsLook { at_ms: now.mono_ms, coordinated, groups, ..GroupsLook::default() }
 }

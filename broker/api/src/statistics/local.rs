@@ -162,22 +162,33 @@ fn message([produced_records, produced_bytes, fetched_records, fetched_bytes]: [
 
 /// The lag of the groups that this broker coordinates, in one topic or, if `only` is empty, in all.
 fn lags(context: &RequestContext, only: &str) -> Vec<v1::GroupLag> {
-    let (survey, mut lags) =
-        (context.areas.statistics.meters.groups.newest().unwrap_or_default(), Vec::new());
+    let survey = context.areas.statistics.meters.groups.newest().unwrap_or_default();
+    let mut lags = Vec::new();
     for (name, group) in &survey.groups {
         // Another broker may coordinate it by now.
         let is_here = context.views.partition(group.home).is_some_and(|view| view.state().ready);
-        let mut by_topic = BTreeMap::<&str, (i64, i64)>::new();
-        for partition in group.partitions.values().filter(|one| only.is_empty() || *one.topic == *only) {
+        if !is_here || !shows_lag(context, name) {
+            continue;
+        }
+
+        let mut by_topic: BTreeMap<&str, (i64, i64)> =
+            group.partial_topics.iter().map(|topic| (&**topic, (0, 0))).collect();
+        for partition in group.partitions.values() {
             let (records, ms) = by_topic.entry(&partition.topic).or_default();
             (*records, *ms) = (*records + partition.lag_records, partition.lag_ms.max(*ms));
         }
-        by_topic.retain(|topic, _| is_here && shows_lag(context, name) && context.shows_topic(topic));
+
+        let topics = by_topic.len();
+        by_topic.retain(|topic, _| context.shows_topic(topic));
+        let omits_topics = by_topic.len() < topics;
+        by_topic.retain(|topic, _| only.is_empty() || *topic == only);
         lags.extend(by_topic.into_iter().map(|(topic, (lag_records, lag_ms))| v1::GroupLag {
             group_id: name.to_string(),
             topic: topic.to_owned(),
             lag_records,
             lag_ms,
+            is_partial: group.partial_topics.contains(topic),
+            omits_topics,
         }));
     }
     lags

@@ -90,7 +90,9 @@ pub(crate) fn sample(context: &RequestContext, step: i64) {
     samples.latencies.record(step, [0.5, 0.99].map(|share| percentile_ms(&new, share)));
 
     let survey = meters.groups.newest().unwrap_or_default();
-    let surveyed = survey.groups.iter().filter(|(_, group)| !group.partitions.is_empty());
+    // A partial sum would look like a group that is catching up, so it becomes a gap.
+    let is_known = |group: &GroupLook| !group.partitions.is_empty() && group.partial_topics.is_empty();
+    let surveyed = survey.groups.iter().filter(|(_, group)| is_known(group));
     samples.groups.record(step, &surveyed.map(|(name, group)| lag(name, group)).collect());
 }
 

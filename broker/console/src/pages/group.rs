@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use caudal_broker_api::access::{Operation, Right};
 use caudal_display::duration::show_duration;
+use caudal_display::total::Total;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
@@ -15,7 +16,7 @@ use crate::reply::Outcome;
 use crate::view::chart::{Unit, chart};
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
-use crate::view::text::{count, known, partition_list, sentence, visible};
+use crate::view::text::{bounded, count, known, partition_list, sentence, visible, with_broker_names};
 use crate::view::widgets::{Tone, card, figures, message, missing, name_link, notice};
 
 pub(crate) async fn page(call: &Call) -> Outcome {
@@ -26,20 +27,23 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let history = context.statistics(v1::GetStatisticsRequest { group: id.to_owned(), ..Default::default() });
     let (history, explanation) = tokio::join!(history, explanation(call, id));
     let (history, summary) = (history?, group.group.clone().unwrap_or_default());
-    let lags = || group.partitions.iter();
+    let lags = || group.partitions.iter().map(known_lag);
+    let lag_records = Total::sum(lags().map(|lag| Some(lag?.0))).partial_if(group.omits_topics);
+    let lag_ms = Total::highest(lags().map(|lag| Some(lag?.1))).partial_if(group.omits_topics);
     let url = |page| call.options.group_url(id, page);
     let partitions = html! {
-        @if group.partitions.is_empty() { p.blank { "The group has no assigned partitions and no committed offsets." } }
-        @else { (partition_table(call, &group, paging)) (paging.links(group.partitions.len(), &url(""))) }
+        @if !group.partitions.is_empty() { (partition_table(call, &group, paging)) (paging.links(group.partitions.len(), &url(""))) }
+        @if group.omits_topics { p.blank { "The partitions of topics that you may not describe are not shown." } }
+        @else if group.partitions.is_empty() { p.blank { "The group has no assigned partitions and no committed offsets." } }
     };
     let body = html! {
         (explanation)
         (missing(&history.missing))
         (figures(&[
-            ("Lag", &known(lags().filter_map(|lag| lag.lag_records).reduce(i64::saturating_add).map(count))),
-            ("Time lag", &time_lag(lags().filter_map(|lag| lag.lag_ms).max())),
+            ("Lag", &bounded(lag_records, count)),
+            ("Time lag", &time_lag(lag_ms)),
             ("Members", &count(summary.members)),
-            ("Partitions", &count(group.partitions.len())),
+            ("Partitions", &bounded(Total::exact(group.partitions.len()).partial_if(group.omits_topics), count)),
             ("Assignor", &known(Some(visible(&group.assignor)).filter(|_| !group.assignor.is_empty()))),
             ("Coordinator", &format!("Broker {}", summary.coordinator)),
         ]))
@@ -60,6 +64,11 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     Ok(Page { parents, badges, actions, refreshes: true, ..Page::new(Section::Groups, id, body) }.into())
 }
 
+/// The lag in records and in ms. An offset beyond the end of the log says nothing about it.
+fn known_lag(lag: &v1::PartitionLag) -> Option<(i64, i64)> {
+    lag.lag_records.zip(lag.lag_ms).filter(|_| lag.committed_offset <= Some(lag.high_watermark))
+}
+
 /// The text of `caudal group explain`.
 async fn explanation(call: &Call, id: &str) -> Markup {
     let context = call.groups(Operation::Describe);
@@ -72,7 +81,7 @@ async fn explanation(call: &Call, id: &str) -> Markup {
                 "catching_up" | "no_members" | "no_partitions" | "unknown" => Tone::Neutral,
                 _ => Tone::Warning,
             };
-            notice(tone, visible(&explained.text))
+            notice(tone, visible(&with_broker_names(&explained.text)))
         }
         Ok(Err(failed)) => message(Tone::Warning, &failed.error().message),
         Err(_) => notice(
@@ -125,6 +134,7 @@ fn partition_table(call: &Call, group: &v1::DescribeGroupResponse, paging: Pagin
         let records =
             call.options.topic_url(&lag.topic, "").with("partition", lag.partition).with("from", "offset");
         let records = records.with("offset", lag.committed_offset.unwrap_or(lag.log_start));
+        let (lag_records, lag_ms) = known_lag(lag).unzip();
         [
             html! {
                 (name_link(&format!("{}:{}", lag.topic, lag.partition), records))
@@ -138,10 +148,11 @@ fn partition_table(call: &Call, group: &v1::DescribeGroupResponse, paging: Pagin
             known(lag.committed_offset.map(count)),
             known(lag.error.is_none().then(|| count(lag.high_watermark))),
             known(lag.committed_ms.map(|ms| format!("{} ago", show_duration((call.now_ms() - ms).max(0))))),
-            known(lag.lag_records.map(
-                |lag| html! { (count(lag)) meter.wide max=(highest) value=(lag) aria-hidden="true" {} },
-            )),
-            time_lag(lag.lag_ms),
+            html! {
+                (bounded(lag_records.into(), count))
+                @if let Some(lag) = lag_records { meter.wide max=(highest) value=(lag) aria-hidden="true" {} }
+            },
+            time_lag(lag_ms.into()),
         ]
     });
     let columns = [

@@ -1,7 +1,8 @@
 //! The list of consumer groups.
 
-use caudal_broker_api::groups::{GroupQuery, ListedGroup};
+use caudal_broker_api::groups::{GroupOrder, GroupPage, GroupQuery, ListedGroup};
 use caudal_display::duration::show_duration;
+use caudal_display::total::Total;
 use caudal_proto::v1::GroupState;
 use maud::{Markup, html};
 
@@ -10,8 +11,8 @@ use crate::limits::ROWS_PER_PAGE;
 use crate::reply::Outcome;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
-use crate::view::text::{count, known, plural};
-use crate::view::widgets::{Tone, badge, command, empty, message, name_link};
+use crate::view::text::{bounded, count, plural};
+use crate::view::widgets::{Tone, badge, command, empty, incomplete, message, name_link};
 
 /// Topics that a row names; further ones are only counted.
 pub(super) const TOPICS_NAMED: usize = 3;
@@ -24,7 +25,11 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let paging = Paging::parse(&call.parameters)?;
     let mut query = GroupQuery {
         contains: contains.to_owned(),
-        by_lag: sort == "lag",
+        order: match sort {
+            "lag" => GroupOrder::LagRecords,
+            "time-lag" => GroupOrder::LagTime,
+            _ => GroupOrder::Id,
+        },
         skip: paging.skip(),
         limit: ROWS_PER_PAGE,
     };
@@ -41,18 +46,20 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         numeric("Members").wide(),
         text("Topics").wide(),
         numeric("Lag").sorts(&list, "lag", sort),
-        numeric("Time lag").wide(),
+        numeric("Time lag").wide().sorts(&list, "time-lag", sort),
     ];
     let body = html! {
-        @for warning in &found.warnings { (message(Tone::Warning, warning)) }
-        @if found.total == 0 && contains.is_empty() {
+        (warnings(&found))
+        @if found.total == 0 && !found.errors.is_empty() {
+            (empty("The groups are unknown", html! {}))
+        } @else if found.total == 0 && contains.is_empty() {
             (empty("No consumer groups to show", html! {
                 p { "A group appears here, with its lag, when a consumer joins it or commits an offset." }
                 (command("caudal consume orders --group my-group"))
             }))
         } @else {
             div.card {
-                header { (filter("Filter groups", all.clone(), &call.parameters)) span.hint { (plural(found.total, "group")) } }
+                header { (filter("Filter groups", all.clone(), &call.parameters)) span.hint { (total(&found).show(|n| plural(n, "group"))) } }
                 @if found.total == 0 {
                     p.blank { "No group matches the filter. " a href=(all) { "Show all groups" } }
                 } @else {
@@ -65,6 +72,18 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     Ok(Page { refreshes: true, ..Page::new(Section::Groups, "Groups", body) }.into())
 }
 
+/// The number of groups that match the query.
+pub(super) fn total(found: &GroupPage) -> Total {
+    Total::exact(found.total).partial_if(!found.errors.is_empty())
+}
+
+fn warnings(found: &GroupPage) -> Markup {
+    html! {
+        (incomplete("groups", &found.errors))
+        @for warning in &found.warnings { (message(Tone::Warning, warning)) }
+    }
+}
+
 fn row(call: &Call, group: &ListedGroup) -> [Markup; 6] {
     let id = &group.summary.group_id;
     [
@@ -75,7 +94,7 @@ fn row(call: &Call, group: &ListedGroup) -> [Markup; 6] {
             @for topic in group.topics.iter().take(TOPICS_NAMED) { a.tag href=(call.options.topic_url(topic, "")) { (topic) } " " }
             @if group.topics.len() > TOPICS_NAMED { span.hint { "and " (count(group.topics.len() - TOPICS_NAMED)) " more" } }
         },
-        known(group.lag_records.map(count)),
+        bounded(group.lag_records, count),
         time_lag(group.lag_ms),
     ]
 }
@@ -90,6 +109,6 @@ pub(super) fn state(state: GroupState) -> Markup {
 }
 
 /// The age of the oldest record that a group has not committed.
-pub(super) fn time_lag(ms: Option<i64>) -> Markup {
-    known(ms.map(|ms| html! { span.notable[ms > LAG_NOTABLE_MS] { (show_duration(ms)) } }))
+pub(super) fn time_lag(ms: Total) -> Markup {
+    html! { @if ms.min > LAG_NOTABLE_MS { span.notable { (ms.show(show_duration)) } } @else { (bounded(ms, show_duration)) } }
 }

@@ -1,30 +1,33 @@
-//! How many jobs of a queue wait, run and have failed, for its page, the list of queues and the overview.
+//! The jobs of a queue by state, for its page, the list of queues and the overview. The terms are those of `caudal queue describe`.
 
 use std::cmp::Reverse;
 
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api_queues::{keys, setting};
 use caudal_display::duration::show_duration;
+use caudal_display::total::Total;
 use caudal_proto::v1;
 use maud::{Markup, Render, html};
 
 use crate::call::Call;
 use crate::url::Url;
-use crate::view::text::{count, known, plural};
-use crate::view::widgets::{Tone, figures, message, name_link, notice};
+use crate::view::text::{bounded, count, known, plural};
+use crate::view::widgets::{Tone, figures, incomplete, name_link, notice};
 
 /// The queues that a notice on the overview names.
 const QUEUES_NAMED: usize = 5;
 
-/// The jobs that wait for a worker, for a retry or for their time; `None` if a leader has not responded.
-pub(super) fn waiting(description: &v1::QueueDescription) -> Option<i64> {
-    let counts = description.counts.unwrap_or_default();
-    let waiting = match &description.forwarding {
-        // Its lag is the input that has yet to reach the waiting topic.
-        Some(forwarding) => description.lag?.saturating_add(forwarding.waiting?),
-        None => description.lag?.saturating_sub_unsigned(counts.leased),
-    };
-    Some(waiting.saturating_sub_unsigned(counts.dead).max(0))
+/// The jobs that a worker can get; `None` for a forwarding queue, which has no workers.
+pub(super) fn ready(description: &v1::QueueDescription) -> Option<Total> {
+    description
+        .forwarding
+        .is_none()
+        .then_some(Total { min: description.ready_min, max: description.ready_max })
+}
+
+/// The jobs that wait for their time; `None` if the queue schedules none.
+pub(super) fn waiting(description: &v1::QueueDescription) -> Option<Total> {
+    Some(description.forwarding.as_ref().or(description.delays.as_ref())?.waiting.into())
 }
 
 fn keeps_failures(queue: &v1::Queue) -> bool {
@@ -32,15 +35,12 @@ fn keeps_failures(queue: &v1::Queue) -> bool {
 }
 
 /// The dead letters, including those that have yet to be written. Without a dead letter topic, all jobs that were dropped.
-fn failed(queue: &v1::Queue, description: &v1::QueueDescription) -> Option<u64> {
+fn failed(queue: &v1::Queue, description: &v1::QueueDescription) -> Total {
     if !keeps_failures(queue) {
-        return description.totals.map(|totals| totals.dropped);
+        return Total::exact(description.totals.unwrap_or_default().dropped);
     }
     let unwritten = description.counts.unwrap_or_default().dead;
-    match description.dead_letters {
-        Some(written) => Some(written + unwritten),
-        None => (unwritten > 0).then_some(unwritten),
-    }
+    Total::sum([description.dead_letters, Some(unwritten)].map(|part| part.map(u64::cast_signed)))
 }
 
 /// `None` if the queue has no dead letter topic that the user may read.
@@ -51,54 +51,63 @@ pub(super) fn dead_letters_url(call: &Call, queue: &v1::Queue) -> Option<Url> {
 }
 
 /// The number of failed jobs, which links to them.
-pub(super) fn failed_link(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
+fn failed_link(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
     let failed = failed(queue, description);
-    let Some(failed @ 1..) = failed else { return known(failed) };
     html! {
-        @if let Some(url) = dead_letters_url(call, queue) { a.notable href=(url) { (count(failed)) } }
-        @else { span.notable { (count(failed)) } }
+        @if failed.min == 0 { (bounded(failed, count)) }
+        @else if let Some(url) = dead_letters_url(call, queue) { a.notable href=(url) { (failed.show(count)) } }
+        @else { span.notable { (failed.show(count)) } }
+    }
+}
+
+/// The cell of a list. A queue without a dead letter topic shows its dropped jobs.
+pub(super) fn dead_letters_cell(
+    call: &Call,
+    queue: &v1::Queue,
+    description: &v1::QueueDescription,
+) -> Markup {
+    html! {
+        @if keeps_failures(queue) { (failed_link(call, queue, description)) }
+        @else if failed(queue, description).min > 0 { (failed_link(call, queue, description)) " dropped" }
+        @else { (known(None::<&str>)) }
     }
 }
 
 /// The numbers at the top of a queue's page.
 pub(super) fn headline(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
     let counts = description.counts.unwrap_or_default();
-    let waiting = html! {
-        (known(waiting(description).map(count)))
-        small {
-            @if let Some(v1::QueueForwarding { target, .. }) = &description.forwarding {
-                "until they are due"
-                @if !target.is_empty() { " in " (name_link(target, call.options.topic_url(target, ""))) }
-            }
-            @else if counts.delayed > 0 { (count(counts.delayed)) " of them for a retry" }
-            @else { "for a worker" }
-        }
-    };
+    let target = description.forwarding.as_ref().map(|it| &it.target).filter(|target| !target.is_empty());
+    let mut all = Vec::new();
+
+    if let Some(waiting) = waiting(description) {
+        let until = html! {
+            "until they are due"
+            @if let Some(target) = target { " in " (name_link(target, call.options.topic_url(target, ""))) }
+        };
+        all.push(("Waiting", html! { (bounded(waiting, count)) small { (until) } }));
+    }
+    if let Some(ready) = ready(description) {
+        let workers = plural(description.receivers.len(), "worker");
+        all.push(("Ready", html! { (bounded(ready, count)) small { "for a worker" } }));
+        all.push(("Leased", html! { (count(counts.leased)) small { "to " (workers) } }));
+        all.push(("Retrying", html! { (count(counts.delayed)) small { "after a backoff" } }));
+    }
+    if let Some(forwarding) = &description.forwarding {
+        let late = bounded(forwarding.late_ms.into(), show_duration);
+        all.push(("Late", html! { (late) small { "how far the forwarder is behind" } }));
+    }
+
     let failed = html! {
         (failed_link(call, queue, description))
         small {
-            @if !keeps_failures(queue) { "dropped: there is no dead letter topic" }
+            @if !keeps_failures(queue) { "there is no dead letter topic" }
             @else if counts.dead > 0 { (count(counts.dead)) " not yet in the dead letter topic" }
             @else { "to retry or discard" }
         }
     };
-    let label = if description.forwarding.is_some() { "Late by" } else { "Running" };
-    let activity = match &description.forwarding {
-        Some(forwarding) => {
-            html! { (known(forwarding.late_ms.map(show_duration))) small { "how far the forwarder is behind" } }
-        }
-        None => {
-            html! { (count(counts.leased)) small { "on " (plural(description.receivers.len(), "worker")) } }
-        }
-    };
-    let scheduled = description.delays.as_ref().map(|delays| {
-        html! { (known(delays.waiting.map(count))) small { "until they are due" } }
-    });
-    let mut all: Vec<(&str, &dyn Render)> =
-        vec![("Waiting", &waiting), (label, &activity), ("Failed", &failed)];
-    if let Some(scheduled) = &scheduled {
-        all.insert(0, ("Scheduled", scheduled));
-    }
+    all.push((if keeps_failures(queue) { "Dead letters" } else { "Dropped" }, failed));
+
+    let all: Vec<_> = all.iter().map(|(label, value)| (*label, value as &dyn Render)).collect();
     html! { div.headline { (figures(&all)) } }
 }
 
@@ -112,7 +121,7 @@ pub(super) fn failures(call: &Call, listed: &v1::ListQueuesResponse) -> Markup {
         if let Some(deleted @ 1..) = description.dead_letters_expired {
             expired.push((queue, deleted));
         }
-        if let Some(failed @ 1..) = failed(queue, description) {
+        if let failed @ 1.. = failed(queue, description).min.unsigned_abs() {
             let list = if keeps_failures(queue) { &mut kept } else { &mut dropped };
             list.push((queue, failed));
         }
@@ -121,9 +130,7 @@ pub(super) fn failures(call: &Call, listed: &v1::ListQueuesResponse) -> Markup {
         (failure_notice(call, Tone::Warning, "to retry or discard", kept))
         (failure_notice(call, Tone::Warning, "deleted before a retry", expired))
         (failure_notice(call, Tone::Neutral, "dropped without a dead letter topic", dropped))
-        @if let Some(error) = listed.errors.first() {
-            (message(Tone::Warning, &format!("some failed jobs may not be shown: {}", error.message)))
-        }
+        (incomplete("failed jobs", &listed.errors))
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod settings;
 mod storage;
 pub(crate) mod topic;
 pub(crate) mod topics;
+mod totals;
 pub(crate) mod transactions;
 pub(crate) mod waiting;
 pub(crate) mod webhooks;

@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_api::access::{Operation, Right};
-use caudal_broker_api::groups::{GroupQuery, ListedGroup};
+use caudal_broker_api::groups::{GroupOrder, GroupPage, GroupQuery};
 use caudal_display::duration::show_duration;
 use caudal_display::size::show_size;
+use caudal_display::total::Total;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
-use super::{addresses, balancer, groups, jobs, problems, topic, topics};
+use super::totals::Totals;
+use super::{addresses, balancer, groups, jobs, problems, topics};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::view::chart::{self, Unit, chart};
 use crate::view::layout::{Page, Section};
 use crate::view::table::{numeric, table, text};
-use crate::view::text::{byte_rate, count, known, visible};
+use crate::view::text::{bounded, byte_rate, count, known, visible};
 use crate::view::widgets::{Tone, badge, card, figures, message, missing, name_link, notice};
 
 /// Rows in the lists of topics and groups.
@@ -25,7 +27,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let shows_cluster = call.context.may(Right::cluster(Operation::Describe));
     let cluster = shows_cluster.then(|| call.context.describe_cluster());
     let request = v1::GetStatisticsRequest { brokers: shows_cluster, topics: true, ..Default::default() };
-    let by_lag = GroupQuery { by_lag: true, limit: TOP, ..GroupQuery::default() };
+    let by_lag = GroupQuery { order: GroupOrder::LagRecords, limit: TOP, ..GroupQuery::default() };
     let problems = async { Some(problems::find(call, cluster.as_ref()?).await) };
     let balancer = async { balancer::section(call, cluster.as_ref()?).await };
     let queues = async { call.queues().list_queues(v1::ListQueuesRequest { with_lag: true }).await };
@@ -52,12 +54,15 @@ pub(crate) async fn page(call: &Call) -> Outcome {
                 code { "describe" } " permission on the cluster."
             })),
         }
-        @if let Ok(queues) = &queues { (jobs::failures(call, queues)) }
+        @match &queues {
+            Ok(queues) => (jobs::failures(call, queues)),
+            Err(failed) => (message(Tone::Warning, &format!("failed jobs are not shown: {}", failed.error().message))),
+        }
         (figures(&[
             ("Brokers", &known(brokers)),
             ("Topics", &count(all_topics.len())),
             ("Partitions", &count(partitions)),
-            ("Groups", &known(groups.as_ref().map(|page| count(page.total)))),
+            ("Groups", &bounded(groups.as_ref().map_or(Total::UNKNOWN, groups::total), count)),
             ("Size of topics", &total_size(&all_topics, &statistics.topics)),
         ]))
         @if all_topics.is_empty() { (topics::none(call)) }
@@ -73,7 +78,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         @if !all_topics.is_empty() {
             div.halves {
                 (busiest(call, statistics.topics))
-                @if let Some(page) = &groups { (lagging(call, &page.groups)) }
+                @if let Some(page) = &groups { (lagging(call, page)) }
             }
         }
         (addresses::section(call))
@@ -144,7 +149,8 @@ fn total_size(topics: &[v1::TopicSummary], statistics: &[v1::TopicStatistics]) -
         statistics.iter().map(|it| (&*it.name, it.partitions.into())).collect();
     let is_partial =
         topics.iter().any(|it| reported.get(&*it.name).copied().unwrap_or(0) < i64::from(it.partitions));
-    html! { @if is_partial { "at least " } (show_size(statistics.iter().map(|it| it.bytes).sum())) }
+    let bytes: u64 = statistics.iter().map(|it| it.bytes).sum();
+    bounded(Total::exact(bytes).partial_if(is_partial), |bytes| show_size(bytes.unsigned_abs()))
 }
 
 fn busiest(call: &Call, mut topics: Vec<v1::TopicStatistics>) -> Markup {
@@ -154,28 +160,30 @@ fn busiest(call: &Call, mut topics: Vec<v1::TopicStatistics>) -> Markup {
     let rows = topics.iter().take(TOP).map(|statistics| {
         // The topic may have been deleted in the meantime.
         let found = context.any_topic(&statistics.name).ok();
+        let totals = found.map(|found| Totals::new(&found, Some(statistics)));
         [
             name_link(&statistics.name, call.options.topic_url(&statistics.name, "")),
-            html! { (byte_rate(produced(statistics).into())) },
-            known(found.map(|found| topic::total(&found, Some(statistics), |it| show_size(it.bytes)))),
+            known(totals.map(Totals::produced)),
+            known(totals.map(Totals::size)),
         ]
     });
     let list = table("Busiest topics", [text("Topic"), numeric("Produced"), numeric("Size")], rows);
     card("Busiest topics", html! { a href=(call.options.url("/topics")) { "View all" } }, list)
 }
 
-fn lagging(call: &Call, listed: &[ListedGroup]) -> Markup {
-    let rows = listed.iter().map(|group| {
+fn lagging(call: &Call, page: &GroupPage) -> Markup {
+    let rows = page.groups.iter().map(|group| {
         let id = &group.summary.group_id;
         [
             name_link(id, call.options.group_url(id, "")),
-            known(group.lag_records.map(count)),
+            bounded(group.lag_records, count),
             groups::time_lag(group.lag_ms),
         ]
     });
-    let list = match listed.is_empty() {
-        true => html! { p.blank { "A group appears when a consumer joins it." } },
-        false => table("Highest lag", [text("Group"), numeric("Lag"), numeric("Time lag")], rows),
+    let list = html! {
+        @if !page.groups.is_empty() { (table("Highest lag", [text("Group"), numeric("Lag"), numeric("Time lag")], rows)) }
+        @if !page.errors.is_empty() { p.blank { "Groups may be missing, because a coordinator did not respond." } }
+        @else if page.groups.is_empty() { p.blank { "A group appears when a consumer joins it." } }
     };
     card(
         "Highest lag",

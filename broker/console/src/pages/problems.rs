@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use crate::call::Call;
 use crate::limits::ROWS_PER_PAGE;
 use crate::reply::Failure;
-use crate::view::text::{count, plural, prose, visible};
+use crate::view::text::{count, plural, prose, visible, with_broker_names};
 use crate::view::widgets::{Tone, badge, card, notice};
 
 /// More problems of one kind than this are folded into one entry.
@@ -22,7 +22,14 @@ pub(super) async fn find(
     let reported = call.context.needing(Needs::Cluster(Operation::Describe)).list_problems(false).await?;
     let all = v1::ListPartitionsRequest { topic: String::new(), internal: true };
     let partitions = call.topics(Operation::Describe).list_partitions(all)?.partitions;
-    let mut problems = health::of_cluster(cluster.control_leader, &cluster.nodes, &partitions);
+
+    // A problem names a broker by its peer address, but the page shows the one for clients.
+    let mut nodes = cluster.nodes.clone();
+    for node in nodes.iter_mut().filter(|node| !node.address.is_empty()) {
+        node.peer_address.clone_from(&node.address);
+    }
+
+    let mut problems = health::of_cluster(cluster.control_leader, &nodes, &partitions);
     problems.extend(health::single_replicas(&cluster.nodes, &partitions));
     health::add_reported(&mut problems, reported.problems);
     // The balancer's own section shows its progress.
@@ -50,6 +57,15 @@ pub(super) fn section(found: Vec<Problem>) -> Markup {
     }
 }
 
+/// A broker has the name that it has in the table of brokers.
+fn subject(problem: &Problem) -> Markup {
+    let subject = with_broker_names(&problem.subject);
+    match subject.strip_prefix("broker ") {
+        Some(id) => html! { "Broker " (visible(id)) },
+        None => visible(&subject),
+    }
+}
+
 /// Lists the problems and warnings, or says that the cluster is healthy.
 fn verdict(mut problems: Vec<Problem>) -> Markup {
     if problems.is_empty() {
@@ -59,8 +75,7 @@ fn verdict(mut problems: Vec<Problem>) -> Markup {
         );
     }
     problems.sort_by_cached_key(|problem| (tone(problem), problem.kind.clone()));
-    let line =
-        |problem: &Problem| html! { b { (visible(&problem.subject)) } " " span { (prose(&problem.text)) } };
+    let line = |problem: &Problem| html! { b { (subject(problem)) } " " span { (prose(&problem.text)) } };
     let list = html! {
         ul.problems {
             @for same in problems.chunk_by(|one, other| one.kind == other.kind) {

@@ -18,7 +18,7 @@ use crate::limits::ROWS_PER_PAGE;
 use crate::reply::Outcome;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
-use crate::view::text::{count, known, plural, prose, visible};
+use crate::view::text::{bounded, count, known, plural, prose, visible};
 use crate::view::widgets::{Tone, badge, card, name_link, notice};
 
 pub(crate) async fn page(call: &Call) -> Outcome {
@@ -63,11 +63,8 @@ fn details(queue: &v1::Queue, description: &v1::QueueDescription) -> Markup {
     let has_workers = description.forwarding.is_none();
     let state = html! {
         dl.facts {
-            dt { "Lag" } dd { (known(description.lag.map(count))) }
-            @if has_workers {
-                dt { "Ready" } dd { (count(counts.ready)) }
-                dt { "Parked keys" } dd { (count(counts.parked_keys)) }
-            }
+            dt { "Lag" } dd { (bounded(description.lag.into(), count)) }
+            @if has_workers { dt { "Parked keys" } dd { (count(counts.parked_keys)) } }
             dt { "Coordinator" } dd { "Broker " (description.coordinator) }
             dt { "Owner" } dd { (visible(&queue.owner)) }
             @if !description.push_host.is_empty() { dt { "Pushes to" } dd { (visible(&description.push_host)) } }
@@ -124,7 +121,7 @@ fn partition_table(call: &Call, partitions: &[v1::QueuePartition], paging: Pagin
             html! { (count(it.start_offset)) },
             html! { (count(it.next_offset)) },
             known(it.end_offset.map(count)),
-            known(it.lag.map(count)),
+            bounded(it.lag.into(), count),
         ]
     });
     let columns = [

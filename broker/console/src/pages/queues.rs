@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use caudal_broker_api::access::{Operation, ResourceType, Right};
+use caudal_display::total::Total;
 use caudal_proto::timer::{TIMER_ANNOTATION, timer_name};
 use caudal_proto::v1;
 use maud::{Markup, html};
@@ -18,8 +19,8 @@ use crate::url::Url;
 use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
-use crate::view::text::{count, known, plural};
-use crate::view::widgets::{Tone, badge, command, empty, message, name_link};
+use crate::view::text::{bounded, count, known, plural};
+use crate::view::widgets::{Tone, badge, command, empty, incomplete, name_link};
 
 pub(crate) async fn page(call: &Call) -> Outcome {
     let body = list(call, call.options.url("/queues"), None).await?;
@@ -63,22 +64,25 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
             && topic.is_none_or(|topic| queue.topics.iter().any(|it| it.topic == topic && !it.deleted))
     });
     if sort == "lag" {
-        queues.sort_by_key(|(_, description)| Reverse(description.lag));
+        queues.sort_by_key(|(_, description)| Reverse(Total::from(description.lag).rank()));
     }
     let list = all.clone().with("q", contains);
     let columns = [
         text("Queue").sorts(&list, "name", sort),
         text("Topics").wide(),
-        numeric("Waiting"),
-        numeric("Running"),
-        numeric("Failed"),
+        numeric("Waiting").wide(),
+        numeric("Ready"),
+        numeric("Leased"),
+        numeric("Retrying").wide(),
+        numeric("Dead letters"),
         numeric("Lag").wide().sorts(&list, "lag", sort),
     ];
+    let total = Total::exact(queues.len()).partial_if(!response.errors.is_empty());
     Ok(html! {
-        @if let Some(error) = response.errors.first() {
-            (message(Tone::Warning, &format!("some queues may be missing: {}", error.message)))
-        }
-        @if queues.is_empty() && contains.is_empty() {
+        (incomplete("queues", &response.errors))
+        @if total == Total::UNKNOWN {
+            (empty("The queues are unknown", html! {}))
+        } @else if queues.is_empty() && contains.is_empty() {
             (empty("No queues to show", html! {
                 p { "A queue hands the records of a topic to any number of workers, which acknowledge each one." }
                 (command(&Command::new("queue create").option("--topic", topic.unwrap_or("tasks")).on("jobs")))
@@ -86,7 +90,7 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
             }))
         } @else {
             div.card {
-                header { (filter("Filter queues", all.clone(), &call.parameters)) span.hint { (plural(queues.len(), "queue")) } }
+                header { (filter("Filter queues", all.clone(), &call.parameters)) span.hint { (total.show(|n| plural(n, "queue"))) } }
                 @if queues.is_empty() {
                     p.blank { "No queue matches the filter. " a href=(all) { "Show all queues" } }
                 } @else {
@@ -98,8 +102,9 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
     })
 }
 
-fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [Markup; 6] {
-    let counts = description.counts.unwrap_or_default();
+fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [Markup; 8] {
+    // A forwarding queue has no workers.
+    let counts = description.counts.filter(|_| description.forwarding.is_none());
     [
         html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, description)) },
         html! {
@@ -109,15 +114,12 @@ fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [M
             }
             @if queue.topics.len() > TOPICS_NAMED { span.hint { "and " (count(queue.topics.len() - TOPICS_NAMED)) " more" } }
         },
-        html! {
-            (known(jobs::waiting(description).map(count)))
-            @if let Some(delayed @ 1..) = description.delays.as_ref().and_then(|delays| delays.waiting) {
-                div.hint { (count(delayed)) " scheduled" }
-            }
-        },
-        known(description.forwarding.is_none().then(|| count(counts.leased))),
-        jobs::failed_link(call, queue, description),
-        known(description.lag.map(count)),
+        known(jobs::waiting(description).map(|waiting| bounded(waiting, count))),
+        known(jobs::ready(description).map(|ready| bounded(ready, count))),
+        known(counts.map(|counts| count(counts.leased))),
+        known(counts.map(|counts| count(counts.delayed))),
+        jobs::dead_letters_cell(call, queue, description),
+        bounded(description.lag.into(), count),
     ]
 }
 

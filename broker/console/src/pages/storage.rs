@@ -1,28 +1,28 @@
 //! The tiered storage of a topic.
 
 use caudal_display::size::show_size;
+use caudal_display::total::Total;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
 use super::groups::time_lag;
+use super::totals::Totals;
 use crate::view::table::{numeric, table, text};
 use crate::view::text::count;
 use crate::view::widgets::{Tone, badge, card, figures};
-
-fn upload_lag(remote: v1::RemoteStatistics) -> Markup {
-    time_lag(i64::try_from(remote.upload_lag_ms).ok())
-}
 
 fn state(remote: v1::RemoteStatistics) -> Markup {
     if remote.failing { badge(Tone::Bad, "Failing") } else { badge(Tone::Good, "OK") }
 }
 
-pub(super) fn totals(remote: v1::RemoteStatistics) -> Markup {
+pub(super) fn totals(totals: Totals, remote: v1::RemoteStatistics) -> Markup {
+    let state =
+        if totals.is_partial && !remote.failing { badge(Tone::Neutral, "Unknown") } else { state(remote) };
     figures(&[
-        ("Remote size", &show_size(remote.bytes)),
-        ("Not uploaded", &show_size(remote.pending_bytes)),
-        ("Upload lag", &upload_lag(remote)),
-        ("Uploads", &state(remote)),
+        ("Remote size", &totals.size_of(remote.bytes)),
+        ("Not uploaded", &totals.size_of(remote.pending_bytes)),
+        ("Upload lag", &time_lag(totals.of(remote.upload_lag_ms))),
+        ("Uploads", &state),
     ])
 }
 
@@ -36,7 +36,7 @@ pub(super) fn partitions<'a>(logs: impl Iterator<Item = &'a v1::PartitionStatist
             html! { (count(log.local_start)) },
             html! { (count(log.remote_end)) },
             html! { (show_size(remote.bytes)) },
-            upload_lag(*remote),
+            time_lag(Total::exact(remote.upload_lag_ms)),
         ]
     });
     let columns = [

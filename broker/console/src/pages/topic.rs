@@ -6,12 +6,14 @@ use std::sync::Arc;
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::topics::Topic;
 use caudal_display::size::show_size;
+use caudal_display::total::Total;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
 use super::groups::time_lag;
 use super::records::history;
 use super::storage;
+use super::totals::Totals;
 use crate::call::Call;
 use crate::changes::Command;
 use crate::reply::{Failure, Outcome};
@@ -19,7 +21,7 @@ use crate::view::chart;
 use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
-use crate::view::text::{byte_rate, count, known, prose, sentence};
+use crate::view::text::{bounded, count, known, prose, sentence};
 use crate::view::widgets::{Tone, badge, card, command, empty, figures, missing, name_link, notice, tabs};
 
 pub(super) struct Heading {
@@ -54,7 +56,7 @@ impl Heading {
     pub(super) fn page(&self, call: &Call, tab: &str, content: Markup) -> Page {
         let (topic, url) = (&self.topic, |page| call.options.topic_url(&call.topic, page));
         let statistics = self.statistics.topics.first();
-        let rates = statistics.and_then(|statistics| statistics.rates);
+        let totals = Totals::new(topic, statistics);
         let remote = statistics.and_then(|statistics| statistics.remote);
         let may = |operation| call.context.may(Right::topic(operation, &topic.name));
         let pages = [
@@ -74,14 +76,14 @@ impl Heading {
                 }))
             }
             (figures(&[
-                ("Records", &total(topic, statistics, |it| count(it.records))),
-                (if remote.is_some() { "Local size" } else { "Size" }, &total(topic, statistics, |it| show_size(it.bytes))),
+                ("Records", &totals.records()),
+                (if remote.is_some() { "Local size" } else { "Size" }, &totals.size()),
                 ("Partitions", &count(topic.partition_count())),
                 ("Replicas", &topic.replica_count()),
-                ("Produced", &known(rates.map(|rates| byte_rate(rates.produced_bytes.into())))),
-                ("Fetched", &known(rates.map(|rates| byte_rate(rates.fetched_bytes.into())))),
+                ("Produced", &totals.produced()),
+                ("Fetched", &totals.fetched()),
             ]))
-            @if let Some(remote) = remote { (storage::totals(remote)) }
+            @if let Some(remote) = remote { (storage::totals(totals, remote)) }
             @if let Some(index) = &self.key_index { (key_index(index)) }
             (tabs("Topic", tab, &pages.into_iter().flatten().collect::<Vec<_>>()))
             (content)
@@ -102,19 +104,6 @@ impl Heading {
 fn key_index(index: &v1::TopicKeyIndex) -> Markup {
     let tone = if index.active { Tone::Good } else { Tone::Warning };
     notice(tone, prose(&format!("key index ({}): {}", show_size(index.bytes), index.state)))
-}
-
-/// A sum over the partitions of a topic. Only leaders report their partitions, so it may be a lower bound, or unknown.
-pub(super) fn total(
-    topic: &Topic,
-    statistics: Option<&v1::TopicStatistics>,
-    show: impl Fn(&v1::TopicStatistics) -> String,
-) -> Markup {
-    let reported = statistics.filter(|it| it.partitions > 0);
-    known(reported.map(|it| {
-        let is_partial = (it.partitions as usize) < topic.partitions.len();
-        html! { @if is_partial { "at least " } (show(it)) }
-    }))
 }
 
 pub(super) fn badges(topic: &Topic, states: &[v1::PartitionState]) -> Markup {
@@ -198,9 +187,14 @@ pub(crate) async fn groups(call: &Call) -> Outcome {
     let lags = &heading.statistics.lags;
     let rows = paging.of(lags).map(|lag| {
         let link = name_link(&lag.group_id, call.options.group_url(&lag.group_id, ""));
-        [link, html! { (count(lag.lag_records)) }, time_lag(Some(lag.lag_ms))]
+        let total = |value| Total::exact(value).partial_if(lag.is_partial);
+        [link, bounded(total(lag.lag_records), count), time_lag(total(lag.lag_ms))]
     });
     let content = match lags.is_empty() {
+        true if !heading.statistics.missing.is_empty() => empty(
+            "No groups to show",
+            html! { p { "Those of a broker that has not responded are unknown." } },
+        ),
         true => empty(
             "No group reads this topic",
             html! {

@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use caudal_broker_api::access::{Operation, ResourceType, Right};
 use caudal_broker_api::topics::Topic;
-use caudal_display::size::show_size;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
-use super::topic::{badges, total};
+use super::topic::badges;
+use super::totals::Totals;
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::url::Url;
 use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
-use crate::view::text::{byte_rate, count, known, plural};
+use crate::view::text::{count, plural};
 use crate::view::widgets::{command, empty, missing, name_link};
 
 type Row<'a> = (Arc<Topic>, Option<&'a v1::TopicStatistics>);
@@ -76,16 +76,15 @@ fn topic_table<'a>(call: &Call, rows: impl Iterator<Item = &'a Row<'a>>, list: &
         let request = v1::ListPartitionsRequest { topic: topic.name.to_string(), internal: false };
         // The topic may have been deleted in the meantime.
         let states = context.list_partitions(request).unwrap_or_default().partitions;
-        let rates = statistics.and_then(|statistics| statistics.rates);
-        let rate = |bytes: f32| html! { span.faint[bytes == 0.0] { (byte_rate(bytes.into())) } };
+        let totals = Totals::new(topic, *statistics);
         [
             html! { (name_link(&topic.name, call.options.topic_url(&topic.name, ""))) (badges(topic, &states)) },
             html! { (count(topic.partition_count())) },
             html! { (topic.replica_count()) },
-            total(topic, *statistics, |it| count(it.records)),
-            total(topic, *statistics, |it| show_size(it.bytes)),
-            known(rates.map(|rates| rate(rates.produced_bytes))),
-            known(rates.map(|rates| rate(rates.fetched_bytes))),
+            totals.records(),
+            totals.size(),
+            totals.produced(),
+            totals.fetched(),
         ]
     });
     let columns = [

@@ -10,7 +10,7 @@ use crate::reply::Outcome;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
 use crate::view::text::{known, partition_list, rounded};
-use crate::view::widgets::{Tone, badge, card, empty, figures, message, name_link};
+use crate::view::widgets::{Tone, badge, card, empty, figures, incomplete, name_link};
 
 pub(crate) async fn list(call: &Call) -> Outcome {
     let paging = Paging::parse(&call.parameters)?;
@@ -35,8 +35,10 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         numeric("Coordinator").wide(),
     ];
     let body = html! {
-        @for error in &listed.errors { (message(Tone::Warning, &error.message)) }
-        @if listed.transactions.is_empty() {
+        (incomplete("transactions", &listed.errors))
+        @if listed.transactions.is_empty() && !listed.errors.is_empty() {
+            (empty("The open transactions are unknown", html! {}))
+        } @else if listed.transactions.is_empty() {
             (empty("No open transactions", html! {
                 p { "Consumers of committed records cannot read past an open transaction, so look here if a group is stuck." }
                 a.button href=(call.options.url("/groups").with("sort", "lag")) { "Show groups by lag" }

@@ -4,6 +4,7 @@ use caudal_display::counted::number;
 use caudal_display::escape::is_plain;
 use caudal_display::size::show_size;
 use caudal_display::time::show_time;
+use caudal_display::total::Total;
 use caudal_proto::v1::TopicPartitions;
 use maud::{Markup, Render, html};
 
@@ -25,13 +26,31 @@ pub(crate) fn visible(text: &str) -> Markup {
 
 /// A message of the broker as a sentence. It keeps its case if it begins with a name, such as that of a setting.
 pub(crate) fn sentence(message: &str) -> String {
-    let mut text = message.to_owned();
-    let first = message.split(' ').next().unwrap_or_default();
+    let mut text = with_broker_names(message);
+    let first = text.split(' ').next().unwrap_or_default();
     if !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_lowercase()) {
         text[..1].make_ascii_uppercase();
     }
     if !text.ends_with(['.', '?']) {
         text.push('.');
+    }
+    text
+}
+
+/// Messages call a broker `node 3`, and pages call it `broker 3`. Quoted names and commands stay as they are.
+pub(crate) fn with_broker_names(message: &str) -> String {
+    let mut text = String::with_capacity(message.len());
+    let mut is_quoted = false;
+    let mut words = message.split_inclusive(' ').peekable();
+    while let Some(word) = words.next() {
+        let has_id =
+            !is_quoted && words.peek().is_some_and(|next| next.starts_with(|c: char| c.is_ascii_digit()));
+        text.push_str(match word {
+            "node " if has_id => "broker ",
+            "nodes " if has_id => "brokers ",
+            _ => word,
+        });
+        is_quoted ^= word.matches(['"', '`']).count() % 2 == 1;
     }
     text
 }
@@ -81,6 +100,11 @@ pub(crate) fn known(value: Option<impl Render>) -> Markup {
     html! { @if let Some(value) = value { (value) } @else { span.faint { (NONE) } } }
 }
 
+/// A total with its numbers in `unit`. It is less prominent if a part is unknown.
+pub(crate) fn bounded(total: Total, unit: impl Fn(i64) -> String) -> Markup {
+    html! { @if total.is_exact() { (total.show(unit)) } @else { span.faint { (total.show(unit)) } } }
+}
+
 /// Partitions by topic, with consecutive numbers as ranges: `orders 0–3, 7`.
 pub(crate) fn partition_list(topics: &[TopicPartitions]) -> Markup {
     html! {
@@ -124,6 +148,14 @@ mod tests {
     fn a_sentence_keeps_the_case_of_names() {
         let sentences = ["topic x exists", "retention.ms is invalid.", "élan", ""].map(sentence);
         assert_eq!(sentences, ["Topic x exists.", "retention.ms is invalid.", "élan.", "."]);
+    }
+
+    #[test]
+    fn a_sentence_calls_a_node_a_broker_except_in_quotes() {
+        assert_eq!(
+            sentence("node 3 coordinates \"my node 1\": see `x node 2`, node ids and node 4"),
+            "Broker 3 coordinates \"my node 1\": see `x node 2`, node ids and broker 4."
+        );
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Cards, badges, notices and the other small parts of pages.
 
-use caudal_proto::v1::MissingBroker;
+use caudal_proto::v1::{MissingBroker, PartitionError};
 use maud::{Markup, Render, html};
 
 use super::icons::Icon;
-use super::text::{sentence, visible};
+use super::text::{plural, prose, sentence, visible};
 use crate::url::Url;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +52,16 @@ pub(crate) fn missing(brokers: &[MissingBroker]) -> Markup {
             (message(Tone::Warning, &format!("the statistics of broker {} are missing: {}", broker.node_id, broker.reason)))
         }
     }
+}
+
+/// Says that a list lacks the `items` of the coordinators that have not responded. Their errors tend to have one cause.
+pub(crate) fn incomplete(items: &str, errors: &[PartitionError]) -> Markup {
+    let Some((first, others)) = errors.split_first() else { return html! {} };
+    let content = html! {
+        b { "Some " (items) " may be missing." } " " (prose(&first.message))
+        @if !others.is_empty() { " " (plural(others.len(), "more coordinator")) " did not respond." }
+    };
+    notice(Tone::Warning, content)
 }
 
 /// A link to a topic, a group or a transaction.

@@ -1,7 +1,7 @@
 //! The last surveys of the consumer groups that this broker coordinates: their lag for the metrics, and their progress for the
 //! next comparison.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
@@ -67,8 +67,10 @@ pub struct GroupLook {
     pub home: PartitionId,
     /// Its members.
     pub members: usize,
-    /// The partitions that it reads.
+    /// The partitions that it reads, if their leaders have responded.
     pub partitions: BTreeMap<PartitionId, PartitionLook>,
+    /// The topics in which the lag of a partition is unknown.
+    pub partial_topics: BTreeSet<Arc<str>>,
 }
 
 /// One partition that a group reads.
@@ -135,7 +137,8 @@ mod tests {
             lag_ms: 0,
         };
         let home = PartitionId { topic: TopicId::GROUPS, partition: 3 };
-        let group = GroupLook { home, members: 1, partitions: BTreeMap::from([(home, partition)]) };
+        let partitions = BTreeMap::from([(home, partition)]);
+        let group = GroupLook { home, members: 1, partitions, partial_topics: BTreeSet::new() };
         let groups = BTreeMap::from([("g".into(), group)]);
         GroupsLook { at_ms, coordinated: 1, groups, ..GroupsLook::default() }
     }

@@ -92,6 +92,7 @@ impl Broker {
             assignor: "sticky".to_owned(),
             members: vec![member],
             partitions: vec![orders(0), silent],
+            omits_topics: false,
         })
     }
 

@@ -67,6 +67,7 @@ impl GroupHistory<'_> {
                 found.push(("", text));
             }
         }
+        found.extend(omitted_topics(self).map(|text| ("", text)));
         found.extend(gaps(self).map(|text| ("", text)));
         found.extend(idle(self).map(|text| ("", text)));
         let cause = found.first().map_or("unknown", |(cause, _)| *cause).to_owned();
@@ -125,15 +126,17 @@ fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
     let records = behind.iter().filter_map(|one| one.lag_records).sum();
     let oldest = behind.iter().filter_map(|one| one.lag_ms).max();
     let is_lag_unknown = |one: &v1::PartitionLag| one.lag_records.is_none() || is_beyond_end(one);
+    let is_partial = seen.now.omits_topics || seen.now.partitions.iter().any(is_lag_unknown);
     let waits = match oldest {
         Some(ms) => format!(
-            " {} in {} {}, the oldest for {}. Start a consumer.",
+            " {}{} in {} {}, the oldest for {}. Start a consumer.",
+            if is_partial { "At least " } else { "" },
             count(records, "record"),
             count(behind.len() as i64, "partition"),
             if records == 1 { "waits" } else { "wait" },
             time(ms)
         ),
-        None if seen.now.partitions.iter().any(is_lag_unknown) => String::new(),
+        None if is_partial => String::new(),
         None => " No records are waiting.".to_owned(),
     };
     Some(format!("The group has no members, so no records are being consumed.{waits}"))
@@ -142,7 +145,7 @@ fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
 fn no_partitions(seen: &GroupHistory<'_>) -> Option<String> {
     let members = &seen.now.members;
     let has = |member: &v1::MemberDescription| !member.assigned.is_empty() || !member.releasing.is_empty();
-    if members.is_empty() || members.iter().any(has) || seen.is_rebalancing() {
+    if members.is_empty() || members.iter().any(has) || seen.is_rebalancing() || seen.now.omits_topics {
         return None;
     }
     let subscriptions = members.iter().filter_map(|member| member.subscription.as_ref());
@@ -166,6 +169,11 @@ fn partition_unavailable(seen: &GroupHistory<'_>) -> Option<String> {
     let error = silent.first()?.error.as_ref()?;
     let all: Vec<String> = silent.iter().map(|partition| name(partition)).collect();
     Some(format!("Cannot read {}: {}.", list(&all), error.message))
+}
+
+fn omitted_topics(seen: &GroupHistory<'_>) -> Option<String> {
+    let text = "The group reads topics that you may not describe, so its lag in those is unknown.";
+    seen.now.omits_topics.then(|| text.to_owned())
 }
 
 /// The offsets between the committed one and the start of the log.
@@ -365,6 +373,11 @@ fn gaps(seen: &GroupHistory<'_>) -> Option<String> {
 
 /// Members that have no partition while others have some: no cause, but often a surprise.
 fn idle(seen: &GroupHistory<'_>) -> Option<String> {
+    // The partitions of omitted topics are missing from the assignments.
+    if seen.now.omits_topics {
+        return None;
+    }
+
     let members = &seen.now.members;
     let without = members.iter().filter(|one| one.assigned.is_empty() && one.releasing.is_empty()).count();
     (without > 0 && without < members.len() && !seen.is_rebalancing()).then(|| {

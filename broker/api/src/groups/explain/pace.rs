@@ -15,24 +15,29 @@ struct Pace {
     came: i64,
     waiting: i64,
     oldest_ms: i64,
-    /// Partitions whose lag is not known.
-    unknown: i64,
+    /// Whether the lag of a partition or a topic is unknown.
+    is_partial: bool,
 }
 
 /// The cause, and a sentence that explains it. If another cause was found, the sentence does not call the group healthy.
 pub(super) fn judge(seen: &GroupHistory<'_>, has_other_cause: bool) -> (&'static str, String) {
     let pace = measure(seen);
-    let Pace { handled, came, waiting, oldest_ms, unknown } = pace;
+    let Pace { handled, came, waiting, oldest_ms, is_partial } = pace;
     let per_second = |records: i64| records * 1000 / seen.before.ago_ms.max(1);
     let waits = format!("{} not committed yet, the oldest for {}", count(waiting, "record"), time(oldest_ms));
-    if waiting == 0 && unknown == 0 {
+    if is_partial {
+        // The pace in some partitions says nothing about the whole group.
+        let known = if waiting == 0 { String::new() } else { format!(": at least {waits}") };
+        return ("unknown", format!("The total lag is unknown{known}."));
+    }
+    if waiting == 0 {
         return ("caught_up", "No lag.".to_owned());
     }
-    if oldest_ms <= UNDER_WAY_MS && unknown == 0 {
+    if oldest_ms <= UNDER_WAY_MS {
         let verdict = if has_other_cause { "" } else { "The group is keeping up: " };
         return ("caught_up", format!("{verdict}{waits}."));
     }
-    if waiting == 0 || handled == 0 {
+    if handled == 0 {
         let since = time(seen.before.ago_ms);
         return (
             "unknown",
@@ -59,10 +64,10 @@ pub(super) fn judge(seen: &GroupHistory<'_>, has_other_cause: bool) -> (&'static
 }
 
 fn measure(seen: &GroupHistory<'_>) -> Pace {
-    let mut pace = Pace::default();
+    let mut pace = Pace { is_partial: seen.now.omits_topics, ..Pace::default() };
     for now in &seen.now.partitions {
         let (Some(records), Some(ms)) = (now.lag_records, now.lag_ms) else {
-            pace.unknown += 1;
+            pace.is_partial = true;
             continue;
         };
         pace.waiting += records;

@@ -188,6 +188,24 @@ fn a_partition_without_a_leader_has_no_known_end() {
 }
 
 #[test]
+fn a_group_with_omitted_topics_is_never_called_caught_up_or_idle() {
+    let omitting =
+        |members, partitions| DescribeGroupResponse { omits_topics: true, ..group(members, partitions) };
+    let two_members = vec![member("a", &[0]), member("b", &[])];
+
+    for (now, expected) in [
+        (omitting(vec![], vec![]), "no_members"),
+        (omitting(vec![member("a", &[])], vec![]), "unknown"),
+        (omitting(two_members, vec![partition(0, "a", 5, 5)]), "unknown"),
+    ] {
+        let (cause, text) = said(&now, &[(5, 5)]);
+
+        assert_eq!(cause, expected, "{text}");
+        assert!(text.ends_with("so its lag in those is unknown.") && !text.contains("No "), "{text}");
+    }
+}
+
+#[test]
 fn a_record_fails_again_and_again() {
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_204, 90_000)]);
     check(
