@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Drives the web console with Chromium, which must be on the PATH or in CHROMIUM. Arguments are passed to pytest; without any,
-# the run also fails if a route of the console was not visited. CAUDAL_BIN: see examples/brokers.sh.
+# the run also fails if a route of the console was not visited. Needs haproxy and openssl. CAUDAL_BIN: see examples/brokers.sh.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=examples/brokers.sh
