@@ -156,7 +156,8 @@ fn grpc_on_groups() -> Vec<GrpcCall> {
         call("FetchOffsets", &describe, group()),
         call("ListGroups", &describe[..1], ()),
         call("DescribeGroup", &describe, group()),
-        call("ExplainGroup", &describe[..1], group()),
+        // Without the topic, the text says that the lag in it is unknown.
+        call("ExplainGroup", &describe, group()),
         call(
             "DeleteOffsets",
             &delete,
