@@ -20,6 +20,21 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if offer(question)? { Ok(()) } else { Err(Failure::refused("cancelled: nothing was changed")) }
 }
 
+/// As [`confirm`], for a question about state that can change while it waits. `current` looks that state up again after the answer.
+pub(crate) async fn confirm_unchanged<T: PartialEq>(
+    question: &str,
+    shown: T,
+    current: impl Future<Output = Result<T, Failure>>,
+) -> Result<(), Failure> {
+    confirm(question, false)?;
+    if current.await? == shown { Ok(()) } else { Err(outdated("what the question described has changed")) }
+}
+
+/// The error for an answer that no longer covers what the command would do.
+pub(crate) fn outdated(why: &str) -> Failure {
+    Failure::refused(format!("nothing was changed, because {why}: run the command again"))
+}
+
 /// As [`confirm`], for a command that handles signals: those can end it while it waits for the answer.
 pub(crate) async fn confirm_async(question: &str, yes: bool) -> Result<(), Failure> {
     let question = question.to_owned();

@@ -273,6 +273,19 @@ impl Admin {
         offsets::list(&self.client, topic, &wanted, isolation).await
     }
 
+    /// When the leader appended the first record at or after an offset, in milliseconds since the epoch; `None` if there is no
+    /// such record. Retention counts from this time. `from` has one offset for each partition.
+    ///
+    /// # Errors
+    /// See [`Admin::list_offsets`].
+    pub async fn list_append_times(
+        &self,
+        topic: &str,
+        from: &[(i32, i64)],
+    ) -> Result<EachPartition<Option<i64>>, Error> {
+        offsets::append_times(&self.client, topic, from).await
+    }
+
     /// The numbers of a topic's partitions.
     ///
     /// # Errors

@@ -93,6 +93,20 @@ pub(crate) async fn count_records(
     Ok(results.into_iter().map(|(partition, result)| (partition, result.map(count))).collect())
 }
 
+/// When the first record at or after an offset of each partition was appended.
+pub(crate) async fn append_times(
+    client: &Client,
+    topic: &str,
+    from: &[(i32, i64)],
+) -> Result<EachPartition<Option<i64>>, Error> {
+    let wanted: Vec<_> = from.iter().map(|&(partition, offset)| (partition, At::Offset(offset))).collect();
+    let patience = client.config().request_timeout;
+    let results = look_up(client, topic, None, &wanted, Isolation::Uncommitted, patience).await?;
+
+    let time = |log: wire::ListOffsetsResult| Some(log.append_time_ms).filter(|ms| *ms >= 0);
+    Ok(results.into_iter().map(|(partition, result)| (partition, result.map(time))).collect())
+}
+
 async fn look_up(
     client: &Client,
     topic: &str,

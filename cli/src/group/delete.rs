@@ -4,7 +4,7 @@ use caudal_client::administration::groups::DeletedGroup;
 use caudal_client::administration::topics::Each;
 use serde::Serialize;
 
-use crate::confirm::confirm;
+use crate::confirm::confirm_unchanged;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -51,7 +51,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         let plan = admin.delete_groups(&names, true).await?;
         // If none can be deleted, the errors below say why.
         if plan.iter().any(|(_, answer)| answer.is_ok()) {
-            confirm(&question(&plan), false)?;
+            let current = async { Ok(question(&admin.delete_groups(&names, true).await?)) };
+            confirm_unchanged(&question(&plan), question(&plan), current).await?;
         }
     }
     let answers = admin.delete_groups(&names, args.dry_run).await?;

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::scope::{Scope, together};
-use crate::confirm::confirm;
+use crate::confirm::confirm_unchanged;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -54,7 +54,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         let plan = admin.delete_offsets(&args.name, topics.clone(), true).await?;
         if !plan.is_empty() {
             let offsets = counted(plan.len() as u64, "committed offset");
-            confirm(&format!("delete {offsets} of group {}", args.name), false)?;
+            let current = async { Ok(admin.delete_offsets(&args.name, topics.clone(), true).await?.len()) };
+            confirm_unchanged(&format!("delete {offsets} of group {}", args.name), plan.len(), current)
+                .await?;
         }
     }
     let gone = admin.delete_offsets(&args.name, topics, args.dry_run).await?;

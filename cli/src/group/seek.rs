@@ -1,6 +1,8 @@
 //! `caudal group seek`.
 
-use caudal_client::administration::groups::{SeekTo, SoughtPartition};
+use std::collections::BTreeSet;
+
+use caudal_client::administration::groups::{SeekTo, SoughtPartition, TopicPartitions};
 use serde::Serialize;
 
 use super::scope::{Scope, together};
@@ -30,7 +32,7 @@ pub(crate) struct Args {
     /// Copy the committed offsets of another group
     #[arg(long, value_name = "GROUP")]
     to_group: Option<String>,
-    /// Reset only this topic or partition; can be repeated [default: all with committed offsets]
+    /// Reset only this topic or partition; can be repeated [default: all topics with committed offsets]
     #[arg(long = "topic", value_name = "TOPIC[:P]", value_delimiter = ',')]
     topics: Vec<Scope>,
     /// Apply the plan, without asking for confirmation
@@ -63,7 +65,16 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         (None, None) => return Err(Failure::usage("--to or --to-group is required")),
     };
     let admin = context.connect().await?.admin();
-    let moved = admin.seek_group(&args.name, to.clone(), together(&args.topics), !args.execute).await?;
+
+    // The broker's default omits partitions without a committed offset, whose older records the group would then read.
+    let mut topics = together(&args.topics);
+    if topics.is_empty() && !matches!(to, SeekTo::Shift(_) | SeekTo::Group(_)) {
+        let committed = admin.seek_group(&args.name, to.clone(), Vec::new(), true).await?;
+        let names: BTreeSet<&String> = committed.iter().map(|place| &place.topic).collect();
+        topics.extend(names.into_iter().map(|name| TopicPartitions::new(name, Vec::new())));
+    }
+
+    let moved = admin.seek_group(&args.name, to.clone(), topics, !args.execute).await?;
     let offset = if let SeekTo::Offset(offset) = to { Some(offset) } else { None };
     print_seek(context, args.name, moved, offset, !args.execute)
 }

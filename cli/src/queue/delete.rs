@@ -3,7 +3,7 @@
 use caudal_client::administration::queues::QueueReport;
 use serde::Serialize;
 
-use crate::confirm::confirm;
+use crate::confirm::confirm_unchanged;
 use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::table::Table;
@@ -54,8 +54,16 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     for report in plan.iter().filter_map(|(_, result)| result.as_ref().ok()) {
         preview(context, report);
     }
-    if !args.dry_run && !names.is_empty() {
-        confirm(&format!("delete queue {}", names.join(", ")), args.yes)?;
+    if !args.dry_run && !args.yes && !names.is_empty() {
+        let shown = plan.iter().filter_map(|(_, result)| result.as_ref().ok()).map(version).collect();
+        let current = async {
+            let mut versions = Vec::new();
+            for name in &names {
+                versions.push(version(&admin.delete_queue_with_report(name, true).await?));
+            }
+            Ok(versions)
+        };
+        confirm_unchanged::<Vec<_>>(&format!("delete queue {}", names.join(", ")), shown, current).await?;
     }
     let (mut tally, mut queues) = (Tally::default(), Vec::new());
     for (name, mut result) in plan {
@@ -88,6 +96,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         context.print_table(&table)?;
     }
     tally.finish("queues", "deleted")
+}
+
+/// Changes if the queue is altered or created again, but not with its progress.
+fn version(report: &QueueReport) -> (i64, u64) {
+    (report.queue.created_ms, report.queue.revision)
 }
 
 fn preview(context: &Context, report: &QueueReport) {

@@ -7,7 +7,7 @@ use caudal_schema::{Compatibility, Layout};
 use serde_json::json;
 
 use super::lookup::Selector;
-use crate::confirm::confirm;
+use crate::confirm::confirm_unchanged;
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -159,10 +159,13 @@ pub(super) async fn delete(context: &Context, client: &Client, args: DeleteArgs)
     registry.including_deleted().by_subject(&subject, version).await?;
     let what = version.map_or("all versions".to_owned(), |version| format!("version {version}"));
     let how = if permanent { "permanently " } else { "" };
-    let live = registry.subject(&subject).await?.subjects.pop().map(|it| it.versions).unwrap_or_default();
-    let empties = !live.is_empty()
-        && !permanent
-        && live.iter().all(|it| version.is_none_or(|number| number == it.version));
+    let live_versions = async || -> Result<Vec<i32>, Failure> {
+        let found = registry.subject(&subject).await?.subjects.pop();
+        Ok(found.iter().flat_map(|it| &it.versions).map(|it| it.version).collect())
+    };
+    let live = live_versions().await?;
+    let empties =
+        !live.is_empty() && !permanent && live.iter().all(|it| version.is_none_or(|number| number == *it));
     if empties {
         warn(
             client,
@@ -180,7 +183,9 @@ pub(super) async fn delete(context: &Context, client: &Client, args: DeleteArgs)
         )
         .await?;
     }
-    confirm(&format!("{how}delete {what} of subject {subject}"), yes)?;
+    if !yes {
+        confirm_unchanged(&format!("{how}delete {what} of subject {subject}"), live, live_versions()).await?;
+    }
     let deletion = if permanent { Deletion::Permanent } else { Deletion::Soft };
     let versions = registry.delete(&subject, version, deletion).await?;
     if context.json {

@@ -46,21 +46,16 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if let Some(topic) = described.get(&args.name).filter(|topic| guard::is_compacted(topic)) {
         // An invalid request fails before the question.
         admin.add_partitions(&args.name, args.count, true).await?;
-        let planned = guard::Planned {
+        let planned = [guard::Planned {
             name: &args.name,
             topic: Some(topic),
             changes: &[],
             omitted: Vec::new(),
             adds_partitions: true,
-        };
-        warnings = guard::judge(&admin, vec![planned]).await;
+        }];
+        warnings = guard::judge(&admin, &planned).await;
         warnings
-            .confirm(
-                &admin,
-                &[&args.name],
-                "add partitions to this compacted topic",
-                args.yes || args.dry_run,
-            )
+            .confirm(&admin, &planned, "add partitions to this compacted topic", args.yes || args.dry_run)
             .await?;
     }
 

@@ -131,9 +131,10 @@ async fn alter_with_preview(
         omitted: Vec::new(),
         adds_partitions: false,
     });
-    let warnings = guard::judge(admin, planned.collect()).await;
+    let planned: Vec<_> = planned.collect();
+    let warnings = guard::judge(admin, &planned).await;
     warnings
-        .confirm(admin, &names, "change the settings despite these warnings", args.yes || args.dry_run)
+        .confirm(admin, &planned, "change the settings despite these warnings", args.yes || args.dry_run)
         .await?;
 
     if !args.dry_run && !valid.is_empty() {

@@ -117,7 +117,8 @@ async fn review(
         omitted: plan.alteration().unset,
         adds_partitions: plan.grows_from().is_some(),
     });
-    let mut of_topics = guard::judge(admin, planned.collect()).await;
+    let planned: Vec<_> = planned.collect();
+    let mut of_topics = guard::judge(admin, &planned).await;
     let asks = may_ask && (!of_topics.is_empty() || items.iter().any(|item| !item.warnings.is_empty()));
     warn_of_single_replicas(admin, &plan.topics, &mut of_topics).await;
 
@@ -135,6 +136,7 @@ async fn review(
     if asks {
         let names: Vec<&str> = plan.file.topics.iter().map(|topic| topic.name.as_str()).collect();
         guard::ask(admin, &names, "apply this plan despite these warnings").await?;
+        of_topics.check_losses(admin, &planned).await?;
     }
     Ok(())
 }

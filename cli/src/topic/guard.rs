@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::Admin;
-use caudal_client::administration::topics::{ConfigChange, OffsetSpec, TopicDescription, TopicId};
-use caudal_display::topic_change::{Contents, Loss, PartitionContents, SettingsChange, moved_keys};
+use caudal_client::administration::topics::{ConfigChange, TopicDescription, TopicId};
+use caudal_display::topic_change::{
+    AgeSearch, Contents, Loss, PartitionContents, SettingsChange, exceeds_estimate, moved_keys,
+};
 use futures_util::{StreamExt, stream};
 
 use super::readers::Readers;
 use crate::clock;
-use crate::confirm::{confirm, has_terminal};
+use crate::confirm::{confirm, has_terminal, outdated};
 use crate::context::tell;
 use crate::failure::Failure;
 
@@ -46,29 +48,33 @@ impl Planned<'_> {
     }
 }
 
-/// Messages by topic.
 #[derive(Default)]
-pub(super) struct Warnings(BTreeMap<String, Vec<String>>);
+pub(super) struct Warnings {
+    /// By topic.
+    messages: BTreeMap<String, Vec<String>>,
+    /// The number of records that each topic is estimated to lose.
+    losses: BTreeMap<String, u64>,
+}
 
 impl Warnings {
     pub(super) fn add(&mut self, topic: &str, messages: impl IntoIterator<Item = String>) {
         for message in messages {
-            self.0.entry(topic.to_owned()).or_default().push(message);
+            self.messages.entry(topic.to_owned()).or_default().push(message);
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.messages.is_empty()
     }
 
     pub(super) fn take(&mut self, topic: &str) -> Vec<String> {
-        self.0.remove(topic).unwrap_or_default()
+        self.messages.remove(topic).unwrap_or_default()
     }
 
     /// Prints a message that applies to several topics only once.
     pub(super) fn print(&self) {
         let mut printed = BTreeSet::new();
-        for message in self.0.values().flatten() {
+        for message in self.messages.values().flatten() {
             if printed.insert(message) {
                 tell(&format!("warning: {message}"));
             }
@@ -79,7 +85,7 @@ impl Warnings {
     pub(super) async fn confirm(
         &self,
         admin: &Admin,
-        names: &[&str],
+        planned: &[Planned<'_>],
         question: &str,
         yes: bool,
     ) -> Result<(), Failure> {
@@ -87,7 +93,21 @@ impl Warnings {
         if yes || self.is_empty() {
             return Ok(());
         }
-        ask(admin, names, question).await
+
+        let names: Vec<&str> = planned.iter().map(|planned| planned.name).collect();
+        ask(admin, &names, question).await?;
+        self.check_losses(admin, planned).await
+    }
+
+    /// Fails if a topic would now lose more than these warnings have said.
+    pub(super) async fn check_losses(&self, admin: &Admin, planned: &[Planned<'_>]) -> Result<(), Failure> {
+        for (planned, (loss, _)) in planned.iter().zip(judge_topics(admin, planned).await) {
+            let confirmed = self.losses.get(planned.name).copied().unwrap_or(0);
+            if let Some(loss) = loss.filter(|loss| exceeds_estimate(loss.records, confirmed)) {
+                return Err(outdated(&format!("the loss has grown since the question ({})", loss.text)));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -101,9 +121,7 @@ pub(super) async fn ask(admin: &Admin, names: &[&str], question: &str) -> Result
 
     let after = topic_ids(admin).await?;
     match names.iter().find(|name| before.get(**name) != after.get(**name)) {
-        Some(name) => Err(Failure::refused(format!(
-            "topic {name} was deleted or created since the question: nothing was changed; run the command again"
-        ))),
+        Some(name) => Err(outdated(&format!("topic {name} was deleted or created since the question"))),
         None => Ok(()),
     }
 }
@@ -123,17 +141,16 @@ pub(super) fn is_compacted(topic: &TopicDescription) -> bool {
 }
 
 /// What the changes destroy, and what the readers of the topics lose. A failed lookup is a warning too.
-pub(super) async fn judge(admin: &Admin, planned: Vec<Planned<'_>>) -> Warnings {
+pub(super) async fn judge(admin: &Admin, planned: &[Planned<'_>]) -> Warnings {
     let mut warnings = Warnings::default();
     let mut losses = Vec::new();
-    let judgements: Vec<_> = planned.iter().map(|planned| judge_topic(admin, planned)).collect();
-    let judged: Vec<_> = stream::iter(judgements).buffered(CONCURRENT_TOPICS).collect().await;
-    for (planned, (loss, moved)) in planned.iter().zip(judged) {
+    for (planned, (loss, moved)) in planned.iter().zip(judge_topics(admin, planned).await) {
         warnings.add(planned.name, moved);
         warnings.add(planned.name, planned.change(|_| true).weaker_validation(planned.name));
         match loss {
             Some(loss) => {
                 warnings.add(planned.name, [loss.text]);
+                warnings.losses.insert(planned.name.to_owned(), loss.records);
                 losses.push((planned.name, loss.new_starts));
             }
             None => warnings.add(planned.name, planned.lowered_by_omission()),
@@ -147,6 +164,11 @@ pub(super) async fn judge(admin: &Admin, planned: Vec<Planned<'_>>) -> Warnings 
         warnings.add(name, readers.of_trim(name, &new_starts));
     }
     warnings
+}
+
+async fn judge_topics(admin: &Admin, planned: &[Planned<'_>]) -> Vec<(Option<Loss>, Option<String>)> {
+    let judgements: Vec<_> = planned.iter().map(|planned| judge_topic(admin, planned)).collect();
+    stream::iter(judgements).buffered(CONCURRENT_TOPICS).collect().await
 }
 
 /// The records that one topic loses, and the warning that its keys move.
@@ -176,30 +198,25 @@ async fn contents(admin: &Admin, topic: &TopicDescription, since_ms: Option<i64>
     let size = admin.topic_size(&topic.name).await.ok()?;
     let is_complete = size.partitions.len() == topic.partitions.len();
 
-    let mut retained_starts = BTreeMap::new();
-    if let Some(since_ms) = since_ms.filter(|_| size.records > 0) {
-        let numbers: Vec<i32> = size.partitions.iter().map(|partition| partition.partition).collect();
-        for (number, found) in
-            admin.list_offsets(&topic.name, &numbers, OffsetSpec::TimestampMs(since_ms)).await.ok()?
-        {
-            retained_starts.insert(number, found.ok()?.offset);
-        }
-    }
-
     let mut partitions = Vec::new();
     for partition in size.partitions {
-        let retained_start = match retained_starts.get(&partition.partition) {
-            Some(found) => found.unwrap_or(partition.high_watermark),
-            None => partition.log_start,
-        };
         partitions.push(PartitionContents {
             partition: partition.partition,
             log_start: partition.log_start,
             local_start: partition.local_start,
-            retained_start,
+            retained_start: partition.log_start,
             end: partition.high_watermark,
             bytes: partition.bytes,
         });
+    }
+
+    if let Some(since_ms) = since_ms {
+        let mut search = AgeSearch::new(&mut partitions, since_ms);
+        while let probes @ [_, ..] = &search.probes()[..] {
+            for (partition, time) in admin.list_append_times(&topic.name, probes).await.ok()? {
+                search.report(partition, time.ok()?);
+            }
+        }
     }
     Some(Contents { records: size.records, partitions, is_complete })
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use caudal_client::administration::topics::{EachPartition, ListedOffset, TrimBefore, TrimmedPartition};
 use caudal_client::{Admin, Isolation, Reason};
+use caudal_display::topic_change::future_trim;
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use tokio::time::timeout;
@@ -76,9 +77,11 @@ struct PartitionDocument {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let before = match (args.before_offset, args.before_time) {
+    let now_ms = clock::wall_ms();
+    let before_ms = args.before_time.map(|time| time.resolve(now_ms));
+    let before = match (args.before_offset, before_ms) {
         (Some(offset), _) => TrimBefore::Offset(offset),
-        (None, Some(time)) => TrimBefore::TimestampMs(time.resolve(clock::wall_ms())),
+        (None, Some(ms)) => TrimBefore::TimestampMs(ms),
         // If no record is as new as the time, a trim goes to the end of the partition.
         (None, None) => TrimBefore::TimestampMs(i64::MAX),
     };
@@ -90,6 +93,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let readers = Readers::find(&admin, &[&args.name]).await;
     let mut warnings = Warnings::default();
     let starts = new_starts(&answers);
+    warnings.add(&args.name, before_ms.and_then(|ms| future_trim(ms, now_ms)));
     warnings.add(&args.name, readers.of_trim(&args.name, &starts));
     warnings.add(&args.name, cut_transactions(&admin, &args.name, &starts).await);
     if asks || !context.quiet {

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use serde::Serialize;
 
 use self::document::{Described, Summary};
-use crate::confirm::confirm;
+use crate::confirm::confirm_unchanged;
 use crate::context::{Context, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure, code_of, one_line};
@@ -118,13 +118,14 @@ async fn abort(context: &Context, id: &str, dry_run: bool, yes: bool) -> Result<
     if !dry_run && !yes {
         let plan = admin.abort_transaction(id, true).await?;
         let count = plan.partitions.iter().map(|topic| topic.partitions.len() as u64).sum();
-        confirm(
-            &format!(
-                "abort the transaction of {id} and discard its writes to {}",
-                counted(count, "partition")
-            ),
-            false,
-        )?;
+        let question = format!(
+            "abort the transaction of {id} and discard its writes to {}",
+            counted(count, "partition")
+        );
+
+        // The producer may begin another transaction while the question waits.
+        let started = async { Ok(admin.abort_transaction(id, true).await?.started_ms) };
+        confirm_unchanged(&question, plan.started_ms, started).await?;
     }
     let transaction = Described::new(admin.abort_transaction(id, dry_run).await?);
     if context.json {

@@ -1,19 +1,30 @@
 //! Judges what a change of a topic destroys. The CLI and the console ask for confirmation exactly if this finds something.
 
+mod age_search;
+
 use std::collections::BTreeMap;
 
 use caudal_proto::delay::{RUNGS, waiting_topic};
 
+pub use self::age_search::AgeSearch;
 use crate::counted::number;
 use crate::duration::duration_in_words;
 use crate::size::show_size;
+use crate::time::show_time;
 
-/// Records that expire this soon count as deleted, so that `6m` for six months is caught on a new topic too. By default, a
-/// timestamp is at most this far ahead of the append time by which records expire, so a lookup by timestamp misses none.
+/// Records that expire this soon count as deleted, so that `6m` for six months is caught on a new topic too.
 const HORIZON_MS: i64 = 3_600_000;
 
 /// A limit of -1.
 const UNLIMITED: u64 = u64::MAX;
+
+/// The size of a loss that cannot be counted. A user who confirms it has accepted any number.
+pub const UNCOUNTED: u64 = u64::MAX;
+
+/// Whether a loss is larger than the confirmed estimate. It may grow by a tenth, or no change of a busy topic could be confirmed.
+pub fn exceeds_estimate(records: u64, confirmed: u64) -> bool {
+    records > confirmed.saturating_add(confirmed / 10)
+}
 
 /// The settings that decide which records a topic accepts and keeps.
 const KEYS: [&str; 11] = [
@@ -102,7 +113,7 @@ pub struct PartitionContents {
     pub log_start: i64,
     /// Lower offsets are only in tiered storage.
     pub local_start: i64,
-    /// The first offset with a timestamp of [`SettingsChange::retained_since`] or later; `log_start` without such a time.
+    /// The first offset that a lower time limit keeps. It is `log_start` until an [`AgeSearch`] moves it.
     pub retained_start: i64,
     /// Its high watermark.
     pub end: i64,
@@ -115,6 +126,8 @@ pub struct PartitionContents {
 pub struct Loss {
     /// A message that begins with the topic.
     pub text: String,
+    /// About how many records can be lost; [`UNCOUNTED`] if that is unknown.
+    pub records: u64,
     /// The estimated log start of each partition that loses its oldest records.
     pub new_starts: BTreeMap<i32, i64>,
 }
@@ -155,11 +168,11 @@ impl SettingsChange {
             || self.compacts_more()
     }
 
-    /// The timestamp to look up for [`PartitionContents::retained_start`], if the change lowers the time limit.
+    /// The append time from which records are kept, if the change lowers the time limit.
     pub fn retained_since(&self, now_ms: i64) -> Option<i64> {
         let limit_ms = i64::try_from(self.lowered("retention.ms")?).unwrap_or(i64::MAX);
         if limit_ms <= HORIZON_MS {
-            // Every stored record expires by then, whatever its timestamp.
+            // Every stored record expires by then.
             return Some(i64::MAX);
         }
         Some((now_ms + HORIZON_MS).saturating_sub(limit_ms).max(0))
@@ -181,14 +194,15 @@ impl SettingsChange {
             }
         }
 
+        // Compaction and recoveries leave offsets without records.
+        let expired = offsets.min(contents.records);
         let stored = records(contents.records);
         let limits = self.limits();
         let mut findings = Vec::new();
         if !contents.is_complete {
             findings.push("retains less, and its records cannot be counted now".to_owned());
         } else if offsets > 0 {
-            // Compaction and recoveries leave offsets without records.
-            let lost = number(offsets.min(contents.records).cast_signed());
+            let lost = number(expired.cast_signed());
             findings.push(format!("loses about {lost} of its {stored} within an hour, because it {limits}"));
         } else if let Some(queue) = waiting_queue(topic, contents.partitions.len()) {
             findings.push(format!(
@@ -207,7 +221,12 @@ impl SettingsChange {
         }
 
         let text = format!("topic {topic} {}", findings.join("; it also "));
-        (!findings.is_empty()).then_some(Loss { text, new_starts })
+        let records = match contents.is_complete {
+            false => UNCOUNTED,
+            true if self.compacts_more() => contents.records,
+            true => expired,
+        };
+        (!findings.is_empty()).then_some(Loss { text, records, new_starts })
     }
 
     /// Says that the topic accepts records which it has rejected so far; `None` if it validates as strictly as before.
@@ -289,6 +308,12 @@ pub fn moved_keys(topic: &str, is_compacted: bool, contents: &Contents) -> Optio
     Some(format!(
         "topic {topic} moves keys to other partitions, while its {stored} stay where they are: {effect}, and this cannot be undone"
     ))
+}
+
+/// Says what a trim to a time in the future deletes; `None` for any other time.
+pub fn future_trim(before_ms: i64, now_ms: i64) -> Option<String> {
+    (before_ms > now_ms)
+        .then(|| format!("{} is in the future, so even the newest records are deleted", show_time(before_ms)))
 }
 
 fn records(count: u64) -> String {

@@ -230,6 +230,37 @@ fn a_confirmation_covers_neither_later_records_nor_a_new_topic() {
 }
 
 #[test]
+fn a_confirmation_does_not_cover_a_loss_that_has_grown() {
+    let broker = with_readers("");
+    let produce = || drop(broker.input("x\n".repeat(5000)).ok("produce t"));
+    assert_eq!(confirm_after(&broker, "topic alter t --set retention.ms=6m", produce), 1);
+    assert_eq!(setting(&broker, "retention.ms"), "604800000");
+    assert!(
+        broker.run("topic trim t --before-time 2100-01-01 --dry-run").stderr.contains("is in the future")
+    );
+}
+
+#[test]
+fn a_confirmation_does_not_cover_what_was_added_or_replaced_meanwhile() {
+    let broker = with_readers("");
+    let register = |schema: &str| drop(broker.input(schema).ok("schema register s -"));
+    register(r#""int""#);
+    let commit = || drop(broker.ok("consume other -g g -n 1"));
+    let recreate = || {
+        broker.ok("queue delete q --yes");
+        broker.ok("queue create q --topic other");
+    };
+
+    assert_eq!(confirm_after(&broker, "group delete g", commit), 1);
+    assert_eq!(confirm_after(&broker, "queue delete q", recreate), 1);
+    assert_eq!(confirm_after(&broker, "schema delete s", || register(r#""long""#)), 1);
+    for command in ["group delete-offsets g --topic t", "group delete g", "queue delete q", "schema delete s"]
+    {
+        assert_eq!(answer(&broker, command, "y"), 0, "{command}");
+    }
+}
+
+#[test]
 fn queues_that_write_to_a_topic_are_named() {
     let broker = Fixture::new().broker();
     broker.ok("queue create timer --topic later --forward-to due");

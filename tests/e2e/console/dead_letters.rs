@@ -34,6 +34,7 @@ async fn simultaneous_submissions_retry_each_letter_once() {
         });
         assert!(responses.iter().all(|response| response.status == 200), "{responses:?}");
         assert_eq!(responses.iter().filter(|response| response.body.contains("Nothing was done")).count(), 3);
+        assert_eq!(responses.iter().filter(|response| response.body.contains("notice good")).count(), 1);
         assert_eq!(listed(&client.get(LIST)), remaining);
     }
     assert_eq!(fixture.json("queue redrive jobs")["records"], 0);
@@ -136,6 +137,8 @@ async fn the_result_for_one_letter_is_shown_above_the_others() {
     assert_eq!(listed(&retried), ["0@0", "0@2"]);
 
     let preview = client.get(&format!("{DISCARD}&partition=0&offset=2"));
+    preview.assert(200, ">0@2</a>");
+    preview.assert(200, "<summary>c</summary>");
     let discarded = client.post(DISCARD, &[&preview.hidden_fields()[..], &[("step", "apply")]].concat());
     discarded.assert(200, "Discarded 1 dead letter");
     assert_eq!(listed(&discarded), ["0@0"]);

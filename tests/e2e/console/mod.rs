@@ -8,4 +8,6 @@ mod keys;
 mod lag;
 mod login;
 mod losses;
+mod previews;
+mod produce;
 mod validation;

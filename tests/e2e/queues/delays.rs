@@ -372,10 +372,12 @@ fn a_restored_queue_is_still_one_and_repeats_no_finished_job() {
 fn the_console_creates_one_queue_and_lists_its_waiting_jobs() {
     let broker = Fixture::new().broker();
     let console = Client::of(&broker);
-    let form = |step| [("name", "jobs"), ("topic", "tasks"), ("delays", "yes"), ("step", step)];
-    console.post("/ui/create-queue", &form("preview")).assert(200, "--topic tasks --delays");
+    let form = [("name", "jobs"), ("topic", "tasks"), ("delays", "yes"), ("step", "preview")];
+    let preview = console.post("/ui/create-queue", &form);
+    preview.assert(200, "--topic tasks --delays");
     assert!(topics(&broker).is_empty());
-    console.post("/ui/create-queue", &form("apply")).assert(200, "tasks, jobs.due");
+    let confirmation = [&preview.hidden_fields()[..], &[("step", "apply")]].concat();
+    console.post("/ui/create-queue", &confirmation).assert(200, "tasks, jobs.due");
 
     broker.input("<b>job\n").ok("produce tasks --deliver-at 2099-03-01T08:00:00Z");
     wait_for_jobs(&broker, "jobs", &["<b>job"]);

@@ -60,8 +60,7 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
         [html! { code { (key) } }, setting_value(key, before), setting_value(key, after)]
     });
     let will = match (&loss, &weaker) {
-        _ if altered.changes.is_empty() => format!("The value of {key} stays the same."),
-        (Some(loss), _) => format!("This changes {key}, and deletes records permanently: {loss}."),
+        (Some(_), _) => format!("This changes {key}, and deletes records permanently:"),
         (None, Some(weaker)) => format!("This changes {key}. As a result, {weaker}."),
         (None, None) => format!("This changes {key}, with immediate effect."),
     };
@@ -70,16 +69,20 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
     } else {
         html! {}
     };
-    Ok(Effect {
+    let current: Vec<&str> = altered.changes.iter().map(|change| change.before.as_str()).collect();
+    let effect = Effect {
+        estimate: loss.as_ref().map(|loss| format!("{}.", loss.text)).unwrap_or_default(),
+        at_stake: loss.as_ref().map_or(0, |loss| loss.records),
         details: html! {
             @if !altered.changes.is_empty() { div.card { (table("Changes", [text("Setting"), text("Before"), text("After")], rows)) } }
             (readers)
         },
-        confirm: loss.or(weaker).map(|_| call.topic.clone()),
-        pinned: vec![target.pin.clone()],
+        confirm: (loss.is_some() || weaker.is_some()).then(|| call.topic.clone()),
+        pinned: vec![target.pin.clone(), ("current", current.join(" "))],
         next: vec![("Back to settings", call.options.topic_url(&call.topic, "/settings"))],
         ..Effect::new(will, format!("Changed {key} of topic {}.", call.topic), command.on(&call.topic))
-    })
+    };
+    Ok(effect.unless(altered.changes.is_empty(), &format!("the value of {key} stays the same")))
 }
 
 /// A setting's value as it was typed, converted to what the broker takes.
@@ -120,16 +123,17 @@ async fn add(call: &Call, target: &Target, validate_only: bool) -> Result<Effect
     let what =
         format!("{} to topic {}, for a total of {}", plural(added, "partition"), call.topic, count(total));
     let moved = if validate_only { losses::of_new_partitions(call, &target.topic).await } else { None };
-    let will = match &moved {
-        Some(moved) => format!("This adds {what}. As a result, {moved}."),
-        None => format!("This adds {what}. Existing keys may then map to different partitions."),
+    let estimate = match &moved {
+        Some(moved) => format!("As a result, {moved}."),
+        None => "Existing keys may then map to different partitions.".to_owned(),
     };
     Ok(Effect {
+        estimate,
         confirm: moved.map(|_| call.topic.clone()),
         pinned: vec![target.pin.clone(), ("from", from.to_string())],
         next: vec![("Show partitions", call.options.topic_url(&call.topic, "/partitions"))],
         ..Effect::new(
-            will,
+            format!("This adds {what}."),
             format!("Added {what}."),
             Command::new("topic add-partitions").option("--count", added).on(&call.topic),
         )

@@ -31,7 +31,7 @@ pub(crate) async fn handle(call: &Call) -> Outcome {
                 .select(&[("", "Default"), ("1", "1"), ("3", "3"), ("5", "5")]))
         }
         div.row {
-            (field(SETTINGS[0], "Retention").placeholder("Default").hint("Such as 12h or 30d; -1 is unlimited.").input())
+            (field(SETTINGS[0], "Retention").placeholder("Default").hint("With a unit, such as 12h or 30d; -1 is unlimited.").input())
             (field(SETTINGS[1], "Cleanup policy").select(&policies))
             (field(SETTINGS[2], "Durability").select(&[("", "Default"), ("synced", "Synced to disk"), ("memory", "Memory")]))
         }
@@ -55,6 +55,14 @@ fn settings(parameters: &Parameters) -> Result<Vec<Pair>, Failure> {
         .iter()
         .map(|key| Pair { key: (*key).to_owned(), value: parameters.text(key).trim().to_owned() });
     let mut settings: Vec<Pair> = own.filter(|pair| !pair.value.is_empty()).collect();
+
+    // Unlike the name of the setting, the label of this field does not say that a number is in milliseconds.
+    if let Ok(number) = parameters.text(SETTINGS[0]).trim().parse::<u64>() {
+        return Err(Failure::invalid(format!(
+            "the retention needs a unit: write {number}d for days, {number}h for hours, or {number}ms for milliseconds"
+        )));
+    }
+
     for line in parameters.text("settings").lines().filter(|line| !line.trim().is_empty()) {
         let Pair { key, value } = line.parse().map_err(Failure::invalid)?;
         settings.push(Pair { key: key.trim().to_owned(), value: value.trim().to_owned() });

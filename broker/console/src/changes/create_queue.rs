@@ -11,6 +11,15 @@ use crate::reply::{Failure, Outcome};
 use crate::view::layout::Section;
 use crate::view::widgets::{Tone, message};
 
+/// The settings and the fields of the request that errors begin with, and the labels that they have in the form.
+const LABELS: [(&str, &str); 5] = [
+    ("queue", "Name"),
+    ("topics", "Topic"),
+    (keys::ORDER, "Order"),
+    (keys::DEAD_LETTER_TOPIC, "Dead letter topic"),
+    (keys::ATTEMPTS, "Attempts"),
+];
+
 pub(crate) async fn handle(call: &Call) -> Outcome {
     let field = |name, label| call.parameters.field(name, label);
     let fields = html! {
@@ -68,7 +77,8 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         delays,
         ..Default::default()
     };
-    let queue = call.queues().create_queue(request).await.map_err(|failed| Failure::from(failed.error()))?;
+    let queue =
+        call.queues().create_queue(request).await.map_err(|failed| with_label(failed.error().into()))?;
     let dead_letters = setting(&queue, keys::DEAD_LETTER_TOPIC);
     let failures = format!(
         "You become its owner, with whose permissions it writes dead letters to topic {dead_letters}."
@@ -99,4 +109,16 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
             command.on(name),
         )
     })
+}
+
+/// Rewrites the broker's `setting=value: why` and `field: why` with the label of the form's field.
+fn with_label(failure: Failure) -> Failure {
+    let labeled = LABELS.iter().find_map(|(name, label)| {
+        let rest = failure.message.strip_prefix(name)?;
+        match rest.strip_prefix('=') {
+            Some(value) => Some(format!("{label} {value}")),
+            None => rest.starts_with(':').then(|| format!("{label}{rest}")),
+        }
+    });
+    Failure { message: labeled.unwrap_or(failure.message), ..failure }
 }

@@ -2,6 +2,8 @@
 
 use caudal_broker_api::access::{Needs, Operation};
 use caudal_display::size::show_size;
+use caudal_display::topic_change::UNCOUNTED;
+use caudal_display::total::Total;
 use caudal_proto::v1;
 use maud::{Markup, html};
 
@@ -10,7 +12,7 @@ use crate::call::Call;
 use crate::pages::transactions;
 use crate::reply::{Failure, Outcome};
 use crate::view::layout::Section;
-use crate::view::text::{count, known, plural};
+use crate::view::text::{bounded, count, known, plural};
 use crate::view::widgets::{Tone, figures, notice};
 
 pub(crate) async fn topic(call: &Call) -> Outcome {
@@ -20,14 +22,16 @@ pub(crate) async fn topic(call: &Call) -> Outcome {
         let deleted = only(target.context.delete_topics(request).await?.results)?;
         Failure::check(deleted.error)?;
         let will = format!("This permanently deletes topic {name} and all its records.");
+        let (at_stake, details) = if validate_only {
+            let (records, contents) = contents(call, deleted.partitions).await?;
+            let readers = losses::readers(call).await;
+            (records, html! { (contents) (readers) })
+        } else {
+            (0, outdated_brokers(call).await)
+        };
         Ok(Effect {
-            details: if validate_only {
-                let contents = contents(call, deleted.partitions).await?;
-                let readers = losses::readers(call).await;
-                html! { (contents) (readers) }
-            } else {
-                outdated_brokers(call).await
-            },
+            at_stake,
+            details,
             confirm: Some(name.clone()),
             pinned: vec![target.pin.clone()],
             next: vec![("Back to topics", call.options.url("/topics"))],
@@ -37,18 +41,20 @@ pub(crate) async fn topic(call: &Call) -> Outcome {
     Change::of_topic(call, "Delete topic", "/delete", None).respond(run).await
 }
 
-/// What is lost with a topic.
-async fn contents(call: &Call, partitions: i32) -> Result<Markup, Failure> {
+/// The number of records that are lost with a topic, and the figures that show it.
+async fn contents(call: &Call, partitions: i32) -> Result<(u64, Markup), Failure> {
     let request = v1::GetStatisticsRequest { topic: call.topic.clone(), lags: true, ..Default::default() };
     let statistics = call.context.statistics(request).await?;
     let topic =
         statistics.topics.first().filter(|topic| i64::from(topic.partitions) == i64::from(partitions));
-    Ok(figures(&[
+    let groups = Total::exact(statistics.lags.len()).partial_if(!statistics.missing.is_empty());
+    let figures = figures(&[
         ("Records", &known(topic.map(|topic| count(topic.records)))),
         ("Size", &known(topic.map(|topic| show_size(topic.bytes)))),
         ("Partitions", &count(partitions)),
-        ("Groups reading it", &count(statistics.lags.len())),
-    ]))
+        ("Groups reading it", &bounded(groups, count)),
+    ]);
+    Ok((topic.map_or(UNCOUNTED, |topic| topic.records), figures))
 }
 
 pub(crate) async fn group(call: &Call) -> Outcome {

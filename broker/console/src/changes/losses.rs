@@ -1,7 +1,10 @@
 //! What a change of a topic destroys, and which groups and queues read the topic.
 
 use caudal_broker_api::topics::{Topic, topic_ref};
-use caudal_display::topic_change::{Contents, PartitionContents, SettingsChange, moved_keys};
+use caudal_display::topic_change::{
+    AgeSearch, Contents, Loss, PartitionContents, SettingsChange, moved_keys,
+};
+use caudal_display::total::Total;
 use caudal_proto::delay::FORWARD_TO;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -11,7 +14,7 @@ use tokio::time::timeout;
 use crate::call::Call;
 use crate::limits::{READ_PATIENCE, ROWS_PER_PAGE};
 use crate::view::table::{numeric, table, text};
-use crate::view::text::{count, known, plural, visible};
+use crate::view::text::{bounded, count, plural, visible};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
@@ -26,13 +29,13 @@ pub(super) fn settings_change(topic: &Topic, changes: &[v1::ConfigChange]) -> Se
 }
 
 /// The records that the change deletes; `None` if there are none.
-pub(super) async fn of_settings(call: &Call, topic: &Topic, change: &SettingsChange) -> Option<String> {
+pub(super) async fn of_settings(call: &Call, topic: &Topic, change: &SettingsChange) -> Option<Loss> {
     if !change.retains_less() {
         return None;
     }
 
     let contents = contents(call, topic, change.retained_since(call.now_ms())).await.unwrap_or_default();
-    Some(change.loss(&topic.name, &contents)?.text)
+    change.loss(&topic.name, &contents)
 }
 
 /// What new partitions do to a compacted topic; `None` for other topics, and for an empty one.
@@ -61,23 +64,36 @@ async fn contents(call: &Call, topic: &Topic, since_ms: Option<i64>) -> Option<C
     }
 
     if let Some(since_ms) = since_ms {
-        let item = |partition: &PartitionContents| v1::ListOffsetsItem {
-            topic: Some(topic_ref(&topic.name)),
-            partition: Some(partition.partition),
-            at: Some(At::TimestampMs(since_ms)),
-        };
-        let request = v1::ListOffsetsRequest { items: partitions.iter().map(item).collect() };
-        let results = call.context.relay_list_offsets(request, READ_PATIENCE).await.ok()?.results;
-        for (partition, result) in partitions.iter_mut().zip(results) {
-            if result.error.is_some() {
-                return None;
-            }
-            partition.retained_start = if result.offset < 0 { partition.end } else { result.offset };
-        }
+        let search = AgeSearch::new(&mut partitions, since_ms);
+        timeout(READ_PATIENCE, search_by_age(call, topic, search)).await.ok()??;
     }
 
     let is_complete = partitions.len() == topic.partitions.len();
     Some(Contents { records: statistics.topics.first()?.records, partitions, is_complete })
+}
+
+/// `None` if a lookup fails.
+async fn search_by_age(call: &Call, topic: &Topic, mut search: AgeSearch<'_>) -> Option<()> {
+    let item = |(partition, offset): (i32, i64)| v1::ListOffsetsItem {
+        topic: Some(topic_ref(&topic.name)),
+        partition: Some(partition),
+        at: Some(At::Offset(offset)),
+    };
+
+    loop {
+        let items: Vec<_> = search.probes().into_iter().map(item).collect();
+        if items.is_empty() {
+            return Some(());
+        }
+
+        let request = v1::ListOffsetsRequest { items };
+        for result in call.context.relay_list_offsets(request, READ_PATIENCE).await.ok()?.results {
+            if result.error.is_some() {
+                return None;
+            }
+            search.report(result.partition, Some(result.append_time_ms).filter(|ms| *ms >= 0));
+        }
+    }
 }
 
 /// The groups and queues that read the topic of the request, as far as the user may describe them.
@@ -94,12 +110,13 @@ pub(super) async fn readers(call: &Call) -> Markup {
 
     let mut rows = Vec::new();
     for group in groups.iter().flat_map(|groups| &groups.lags) {
-        rows.push([visible(&group.group_id), html! { "Group" }, html! { (count(group.lag_records)) }]);
+        let lag = Total::exact(group.lag_records).partial_if(group.is_partial);
+        rows.push([visible(&group.group_id), html! { "Group" }, bounded(lag, count)]);
     }
     for described in queues.iter().flat_map(|queues| &queues.queues) {
         let Some(queue) = &described.queue else { continue };
         if queue.topics.iter().any(|source| source.topic == call.topic && !source.deleted) {
-            rows.push([visible(&queue.name), html! { "Queue" }, known(described.lag.map(count))]);
+            rows.push([visible(&queue.name), html! { "Queue" }, bounded(described.lag.into(), count)]);
         }
         for (key, kind) in
             [(DEAD_LETTER_TOPIC, "Queue with dead letters here"), (FORWARD_TO, "Queue that forwards here")]

@@ -1,13 +1,14 @@
 //! Changes. Each has a form, a preview with its dry run and its equivalent command, and a result.
 //!
-//! The submitted `step` selects among them. A change is applied only with `step=apply`, only if a new dry run concerns the same
-//! things as the preview did, and, if it deletes data, only if the user has typed the name.
+//! The submitted `step` selects among them. A change is applied only with `step=apply`, only if a new dry run has the
+//! [`Effect`] that the preview showed, and, if it deletes data, only if the user has typed the name.
 
 pub(crate) mod alter;
 mod command;
 pub(crate) mod create;
 pub(crate) mod create_queue;
 pub(crate) mod delete;
+mod effect;
 mod losses;
 pub(crate) mod produce;
 pub(crate) mod queue;
@@ -26,10 +27,11 @@ use http::StatusCode;
 use maud::{Markup, html};
 
 pub(crate) use self::command::Command;
+use self::effect::{Effect, Offsets};
 use crate::call::Call;
 use crate::limits::ROWS_PER_PAGE;
 use crate::reply::{Failure, Outcome};
-use crate::url::{Parameters, Url};
+use crate::url::Url;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Column, table};
 use crate::view::text::{plural, visible};
@@ -50,45 +52,6 @@ struct Change<'a> {
     fields: Option<Markup>,
     /// The preview may be skipped, because the change only adds something.
     is_harmless: bool,
-}
-
-/// What a change would do, or has done.
-struct Effect {
-    /// A sentence for the preview, and one for the result.
-    will: String,
-    did: String,
-    details: Markup,
-    command: String,
-    /// The name that the user must type, if data is deleted.
-    confirm: Option<String>,
-    /// Parameters that identify what the preview showed, such as the id of the topic or an absolute time.
-    pinned: Vec<(&'static str, String)>,
-    /// Where to go afterwards.
-    next: Vec<(&'static str, Url)>,
-    /// Some partitions failed.
-    is_partial: bool,
-}
-
-impl Effect {
-    fn new(will: String, did: String, command: String) -> Effect {
-        let (details, pinned, next) = (html! {}, Vec::new(), Vec::new());
-        Effect { will, did, details, command, confirm: None, pinned, next, is_partial: false }
-    }
-
-    /// Checks that the user has seen this effect, and has confirmed it.
-    fn check(&self, submitted: &Parameters) -> Result<(), Failure> {
-        if self.pinned.iter().any(|(name, value)| submitted.text(name) != value) {
-            let message = "nothing was changed, because the preview was out of date: review this one";
-            return Err(Failure::new(StatusCode::CONFLICT, message));
-        }
-        let typed = submitted.text("confirm");
-        match &self.confirm {
-            Some(name) if ![typed, typed.trim()].contains(&name.as_str()) && typed != escaped(name) => {
-                Err(Failure::invalid("nothing was changed, because the name that you typed does not match"))
-            }
-            _ => Ok(()),
-        }
-    }
 }
 
 impl<'a> Change<'a> {
@@ -129,7 +92,7 @@ impl<'a> Change<'a> {
         }
         let result = match run(true).await {
             Ok(effect) if step != "apply" => return Ok(self.page(None, self.preview(&effect)).into()),
-            Ok(effect) => match effect.check(&self.call.parameters) {
+            Ok(effect) => match effect.check(&self.call.parameters, self.is_harmless) {
                 Ok(()) => run(false).await,
                 Err(failure) => return Ok(self.page(Some(&failure), self.preview(&effect)).into()),
             },
@@ -162,8 +125,9 @@ impl<'a> Change<'a> {
             form.card.fields method="post" action=(self.action) {
                 @if let Some(fields) = &self.fields { (fields) }
                 div.buttons {
-                    @if self.is_harmless { button.primary name="step" value="apply" { (self.title) } }
+                    // Enter in a field presses the first button, which must not change anything.
                     button.primary[!self.is_harmless] name="step" value="preview" { "Preview" }
+                    @if self.is_harmless { button.primary name="step" value="apply" { (self.title) } }
                     (self.cancel())
                 }
             }
@@ -171,16 +135,17 @@ impl<'a> Change<'a> {
     }
 
     fn preview(&self, effect: &Effect) -> Markup {
-        let is_pinned = |name: &str| effect.pinned.iter().any(|(pinned, _)| *pinned == name);
+        let pins = effect.pins();
+        let is_pinned = |name: &str| pins.iter().any(|(pinned, _)| *pinned == name);
         let kept = self
             .call
             .parameters
             .all()
             .filter(|(name, _)| !matches!(*name, "step" | "confirm" | "id") && !is_pinned(name));
-        let pinned = effect.pinned.iter().map(|(name, value)| (*name, value.as_str()));
+        let pinned = pins.iter().map(|(name, value)| (*name, value.as_str()));
         let tone = if effect.confirm.is_some() { Tone::Warning } else { Tone::Neutral };
         html! {
-            (notice(tone, html! { b { "Dry run. " } (visible(&effect.will)) }))
+            (notice(tone, html! { b { "Dry run. " } (visible(format!("{} {}", effect.will, effect.estimate).trim())) }))
             (effect.details)
             (equivalent(effect))
             form.fields.card[effect.confirm.is_some()] method="post" action=(self.action) {
@@ -207,7 +172,7 @@ fn equivalent(effect: &Effect) -> Markup {
 
 fn done(effect: &Effect) -> Markup {
     html! {
-        (notice(if effect.is_partial { Tone::Bad } else { Tone::Good }, visible(&effect.did)))
+        (notice(effect.tone, visible(&effect.did)))
         (effect.details)
         (equivalent(effect))
         div.buttons data-done {
@@ -255,25 +220,4 @@ fn partition_table(columns: [Column; 4], rows: impl ExactSizeIterator<Item = [Ma
 fn only<T>(results: Vec<T>) -> Result<T, Failure> {
     let missing = || Failure::new(StatusCode::INTERNAL_SERVER_ERROR, "the broker's response has no result");
     results.into_iter().next().ok_or_else(missing)
-}
-
-#[test]
-fn a_change_needs_the_previewed_values_and_the_typed_name() {
-    let effect = Effect {
-        confirm: Some("a\u{200b}b".to_owned()),
-        pinned: vec![("topic_id", "01".to_owned())],
-        ..Effect::new(String::new(), String::new(), String::new())
-    };
-    let status = |form: &str| {
-        effect.check(&Parameters::parse("", form.as_bytes()).unwrap()).err().map(|one| one.status.as_u16())
-    };
-    assert_eq!(
-        ["topic_id=01&confirm=a%E2%80%8Bb+", "topic_id=01&confirm=a\\u{200b}b"].map(status),
-        [None, None]
-    );
-    assert_eq!(["topic_id=01&confirm=ab", "topic_id=01"].map(status), [Some(400), Some(400)]);
-    assert_eq!(
-        ["topic_id=02&confirm=a%E2%80%8Bb", "confirm=a%E2%80%8Bb"].map(status),
-        [Some(409), Some(409)]
-    );
 }

@@ -16,7 +16,9 @@ use crate::encoded::ENCODINGS;
 use crate::limits::WRITE_PATIENCE;
 use crate::pages::records::single;
 use crate::reply::{Failure, Outcome};
+use crate::url::Parameters;
 use crate::view::text::count;
+use crate::view::widgets::{Tone, message};
 
 const UNKNOWN_OUTCOME: &str =
     "the record was not acknowledged, but may have been written: check the topic before you send it again";
@@ -24,22 +26,37 @@ const UNKNOWN_OUTCOME: &str =
 pub(crate) async fn handle(call: &Call) -> Outcome {
     let target = Target::find(call, Operation::Write)?;
     let schemas = Schemas::find(&target).await;
-    let initial = match !call.is_post && call.parameters.get("offset").is_some() {
-        true => Fields::of(&single::find(call).await?.1)?,
-        false => schemas.initial(),
+    let fields = if !call.is_post && call.parameters.get("offset").is_some() {
+        copy_form(call, &target, &schemas).await?
+    } else {
+        form(&call.parameters, &target, &schemas, &schemas.initial())
     };
-    let fields = form(call, &target, &schemas, &initial);
     let change =
         Change { is_harmless: true, ..Change::of_topic(call, "Produce record", "/produce", Some(fields)) };
     change.respond(|validate_only| run(call, &target, &schemas, validate_only)).await
 }
 
-fn form(call: &Call, target: &Target, schemas: &Schemas, initial: &Fields) -> Markup {
+/// The form for a copy of the record that the parameters name.
+async fn copy_form(call: &Call, target: &Target, schemas: &Schemas) -> Result<Markup, Failure> {
+    let ((partition, record), decoded) = single::find_decoded(call).await?;
+    let (json, warnings) = schemas.editable(call, &record, decoded).await?;
+    let initial = Fields::of(&record, json)?;
+
+    // The parameter `partition` locates the original. In the form it would keep the copy there, even with another key.
+    let fields = form(&Parameters::default(), target, schemas, &initial);
+    let of_key = self::partition(&target.topic, record.key.as_deref(), None)?;
+    let moved = of_key.filter(|of_key| *of_key != partition).map(|of_key| {
+        format!("the original is in partition {partition}, but its key sends the copy to partition {of_key} unless you enter another")
+    });
+    Ok(html! { @for warning in warnings.iter().chain(&moved) { (message(Tone::Warning, warning)) } (fields) })
+}
+
+fn form(submitted: &Parameters, target: &Target, schemas: &Schemas, initial: &Fields) -> Markup {
     let (labels, pin) = (schemas.labels(), schemas.pin());
     let [key_formats, value_formats] = labels.each_ref().map(|label| {
         label.iter().map(|label| (encoding::FORMAT, label.as_str())).chain(ENCODINGS).collect::<Vec<_>>()
     });
-    let field = |name, label| call.parameters.field(name, label);
+    let field = |name, label| submitted.field(name, label);
     html! {
         input type="hidden" name=(target.pin.0) value=(target.pin.1);
         input type="hidden" name=(pin.0) value=(pin.1);
@@ -73,11 +90,22 @@ async fn run(
     let command = schemas.options(call, Command::new("produce").option_if("--partition", chosen));
     let command = draft.command(&call.topic, command);
     let (draft, details) = schemas.encode(call, draft).await?;
+    if draft.0.key.is_none() && target.topic.config.compacts {
+        return Err(Failure::invalid(format!(
+            "topic {} is compacted, so the record needs a key",
+            call.topic
+        )));
+    }
+
     let keyed = partition(&target.topic, draft.0.key.as_deref(), chosen)?;
     if validate_only {
         partition_id(&target.topic, keyed.or(Some(0)))?;
         let place = keyed.map_or("any partition".to_owned(), |partition| format!("partition {partition}"));
-        let will = format!("This produces one record to {place} of topic {}.", call.topic);
+        let will = format!(
+            "This produces one record to {place} of topic {}.{}",
+            call.topic,
+            consequence(&target.topic, &draft.0)
+        );
         let pinned = [target.pin.clone()]
             .into_iter()
             .chain(encoding::is_chosen(call).contains(&true).then(|| schemas.pin()));
@@ -112,6 +140,16 @@ async fn run(
         next.insert(0, ("Open record", record));
     }
     Ok(Effect { next, details, ..Effect::new(String::new(), did, command) })
+}
+
+/// What the preview says about a value that is easily overlooked, with a leading space.
+fn consequence(topic: &Topic, record: &v1::Record) -> &'static str {
+    match (record.value.as_deref(), topic.config.compacts) {
+        (None, true) => " It is a tombstone, which deletes its key.",
+        (Some([]), true) => " Its value is empty, and replaces the current value of its key.",
+        (Some([]), false) => " Its value is empty.",
+        _ => "",
+    }
 }
 
 /// The chosen partition, or else that of the key. The broker has no dry run for records, so its rule for indexed topics is repeated.

@@ -2,12 +2,13 @@
 
 use caudal_broker_api::access::Operation;
 use caudal_display::time::show_time;
-use caudal_proto::timer::{SEEK_CANCELS, SEEK_DUPLICATES};
+use caudal_display::topic_change::UNCOUNTED;
+use caudal_proto::timer::{DELAYS_ANNOTATION, SEEK_CANCELS, SEEK_DUPLICATES};
 use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 use maud::{Markup, html};
 
-use super::seek::row;
+use super::seek::{as_previewed, row};
 use super::{Change, Command, Effect, TIME_HINT, partition_table};
 use crate::call::Call;
 use crate::reply::{Failure, Outcome};
@@ -33,6 +34,7 @@ fn pin(queue: &v1::Queue) -> (&'static str, String) {
 pub(crate) async fn delete(call: &Call) -> Outcome {
     let name = call.parameters.text("id");
     let run = |validate_only| async move {
+        let waiting = if validate_only { waiting_jobs(call, name).await } else { 0 };
         let request = v1::DeleteQueueRequest { queue: name.to_owned(), validate_only };
         let queue = call.queues().delete_queue(request).await?;
         let topics = match &queue.deleted_topics[..] {
@@ -45,6 +47,7 @@ pub(crate) async fn delete(call: &Call) -> Outcome {
         let will =
             format!("This permanently deletes queue {name} with its settings and its progress. {topics}");
         Ok(Effect {
+            at_stake: waiting,
             details: html! { @for warning in &queue.warnings { (message(Tone::Warning, warning)) } },
             confirm: Some(name.to_owned()),
             pinned: vec![pin(&queue)],
@@ -80,10 +83,26 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
         }
         _ => return Err(Failure::invalid("the new position is required")),
     };
-    let warning = waiting_warning(call, queue, option == "end").await;
-    let to = Some(v1::QueuePosition { to: Some(to) });
-    let request = v1::SeekQueueRequest { queue: name.clone(), to, validate_only };
-    let partitions = call.queues().seek_queue(request).await?.partitions;
+
+    let is_to_end = option == "end";
+    let waiting = waiting_jobs(call, name).await;
+    let mut at_stake = if is_to_end { waiting } else { 0 };
+    let mut partitions;
+    if queue.annotations.contains_key(DELAYS_ANNOTATION) {
+        // Offsets would not move its timer, so only the number of skipped records binds the confirmation.
+        partitions = move_to(call, name, to, validate_only).await?;
+        let skipped = partitions.iter().filter_map(|one| u64::try_from(one.after - one.before?).ok());
+        at_stake = at_stake.saturating_add(skipped.sum());
+    } else {
+        partitions = move_to(call, name, to, true).await?;
+        let offsets = as_previewed(call, &mut partitions, 0);
+        pinned.push(offsets.pin());
+        if !validate_only {
+            offsets.check(&call.parameters)?;
+            partitions = move_to(call, name, exactly(partitions), false).await?;
+        }
+    }
+
     let what = format!("queue {name} in {}", plural(partitions.len(), "partition"));
     let will = format!(
         "This moves {what} and ends its leases. Records before the new offsets are skipped, and the others are delivered \
@@ -92,7 +111,8 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
     let columns = [text("Partition"), numeric("First unfinished"), numeric("New offset"), numeric("Change")];
     let command = Command::new("queue seek").option("--to", option).flag("--execute").on(name);
     Ok(Effect {
-        details: html! { (warning) (partition_table(columns, partitions.iter().map(row))) },
+        at_stake,
+        details: html! { (waiting_warning(waiting, is_to_end)) (partition_table(columns, partitions.iter().map(row))) },
         confirm: Some(name.clone()),
         pinned,
         next: vec![("Back to the queue", call.options.queue_url(name, ""))],
@@ -100,14 +120,45 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
     })
 }
 
-/// What a seek does to the jobs that wait for their time. The seek itself reports any error.
-async fn waiting_warning(call: &Call, queue: &v1::Queue, is_to_end: bool) -> Markup {
-    let request = v1::DescribeQueueRequest { queue: queue.name.clone(), with_finished: false };
+async fn move_to(
+    call: &Call,
+    name: &str,
+    to: To,
+    validate_only: bool,
+) -> Result<Vec<v1::SoughtPartition>, Failure> {
+    let to = Some(v1::QueuePosition { to: Some(to) });
+    let request = v1::SeekQueueRequest { queue: name.to_owned(), to, validate_only };
+    Ok(call.queues().seek_queue(request).await?.partitions)
+}
+
+/// The position that consists of the new offsets of a dry run.
+fn exactly(planned: Vec<v1::SoughtPartition>) -> To {
+    let offsets = planned.into_iter().map(|one| v1::QueueOffset {
+        topic: one.topic,
+        partition: one.partition,
+        offset: one.after,
+        finished: Vec::new(),
+    });
+    To::Offsets(v1::QueueOffsets { offsets: offsets.collect() })
+}
+
+/// The number of jobs that wait for their time, or [`UNCOUNTED`]. The change itself reports any error.
+async fn waiting_jobs(call: &Call, name: &str) -> u64 {
+    let request = v1::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
     let description = call.queues().describe_queue(request).await.unwrap_or_default();
+    description
+        .delays
+        .or(description.forwarding)
+        .map_or(0, |state| state.waiting.map_or(UNCOUNTED, i64::unsigned_abs))
+}
+
+/// What a seek does to the jobs that wait for their time.
+fn waiting_warning(waiting: u64, is_to_end: bool) -> Markup {
+    let number = known((waiting != UNCOUNTED).then(|| count(waiting)));
     html! {
-        @if let Some(state) = description.delays.or(description.forwarding).filter(|it| it.waiting != Some(0)) {
+        @if waiting > 0 {
             (notice(Tone::Warning, html! {
-                (if is_to_end { SEEK_CANCELS } else { SEEK_DUPLICATES }) " Waiting jobs: " (known(state.waiting.map(count))) "."
+                (if is_to_end { SEEK_CANCELS } else { SEEK_DUPLICATES }) " Waiting jobs: " (number) "."
             }))
         }
     }

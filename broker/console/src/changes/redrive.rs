@@ -66,7 +66,7 @@ async fn above_list(change: &Change<'_>, result: Result<Effect, Failure>) -> Pag
     let body = html! {
         @match &result {
             Ok(effect) => {
-                (notice(if effect.is_partial { Tone::Bad } else { Tone::Good }, visible(&effect.did)))
+                (notice(effect.tone, visible(&effect.did)))
                 (effect.details)
             }
             Err(failure) => (message(Tone::Bad, &failure.message)),
@@ -151,33 +151,52 @@ async fn run(
     let same_letters = url(if discards { "/discard" } else { "/redrive" })
         .keeping(&call.parameters, &["partition", "offset"]);
     let same_letters = same_letters.with(selection.pin.0, &selection.pin.1);
-    let mut command = Command::new(if discards { "queue discard" } else { "queue redrive" });
-    if let Letters::One { partition, offset } = selection.letters {
-        command = command.option("--letter", format!("{partition}@{offset}"));
-    }
     let discards_all = discards && matches!(selection.letters, Letters::Before(_));
-    if discards_all {
-        command = command.flag("--all");
-    }
-    if with_unverified {
-        command = command.flag("--unverified");
-    }
     let mut next = vec![("Back to dead letters", url("/dead-letters")), ("Open queue", url(""))];
     if counts.is_incomplete {
         next.insert(0, ("Continue", same_letters.clone().keeping(&call.parameters, &["unverified"])));
     }
-    let (will, did) = match discards {
+    let (estimate, did) = match discards {
         true => discard_sentences(name, &counts),
         false => sentences(name, &counts),
     };
+    let letter = match selection.letters {
+        Letters::One { partition, offset } if validate_only => {
+            dead_letters::letter(call, target, partition, offset).await?
+        }
+        _ => html! {},
+    };
+
+    // The pin selects the letters. Their number can only fall, and a count that stops at its time limit varies.
     Ok(Effect {
-        details: warnings(&counts, with_unverified, same_letters),
+        estimate,
+        details: html! { (letter) (warnings(&counts, with_unverified, same_letters)) },
         confirm: discards_all.then(|| name.clone()),
         pinned: vec![selection.pin.clone()],
         next,
-        is_partial: counts.is_incomplete || counts.invalid + counts.unverified > 0,
-        ..Effect::new(will, did, command.on(name))
+        tone: tone(&counts),
+        ..Effect::new(String::new(), did, command(&selection.letters, discards, with_unverified).on(name))
     })
+}
+
+fn command(letters: &Letters, discards: bool, with_unverified: bool) -> Command {
+    let command = Command::new(if discards { "queue discard" } else { "queue redrive" });
+    let command = match letters {
+        Letters::One { partition, offset } => command.option("--letter", format!("{partition}@{offset}")),
+        Letters::Before(_) if discards => command.flag("--all"),
+        _ => command,
+    };
+    if with_unverified { command.flag("--unverified") } else { command }
+}
+
+fn tone(counts: &Counts) -> Tone {
+    if counts.is_incomplete || counts.invalid + counts.unverified > 0 {
+        Tone::Bad
+    } else if counts.records == 0 {
+        Tone::Neutral
+    } else {
+        Tone::Good
+    }
 }
 
 /// The sentences for the preview and for the result.

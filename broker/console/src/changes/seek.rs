@@ -1,6 +1,6 @@
 //! Resets the committed offsets of a group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_broker_api::access::Operation;
 use caudal_broker_api::errors::shown;
@@ -8,14 +8,18 @@ use caudal_display::time::show_time;
 use caudal_proto::checksum;
 use caudal_proto::v1;
 use caudal_proto::v1::seek_group_request::To;
+use futures_util::{StreamExt, stream};
 use maud::{Markup, html};
 
-use super::{Change, Command, Effect, TIME_HINT, partition_table};
+use super::{Change, Command, Effect, Offsets, TIME_HINT, partition_table};
 use crate::call::Call;
+use crate::limits::PARTITIONS_AT_ONCE;
 use crate::reply::{Failure, Outcome};
 use crate::view::table::{numeric, text};
 use crate::view::text::{count, known, plural};
 use crate::view::widgets::{Tone, notice};
+
+const START: To = To::Anchor(v1::SeekAnchor::Start as i32);
 
 const POSITIONS: [(&str, &str); 6] = [
     ("start", "The oldest record"),
@@ -34,7 +38,7 @@ pub(crate) async fn handle(call: &Call) -> Outcome {
         .describe_group(v1::DescribeGroupRequest { group_id: id.to_owned() })
         .await?;
     let topics: BTreeSet<&str> = group.partitions.iter().map(|lag| &*lag.topic).collect();
-    let topics: Vec<_> = [("", "All with committed offsets")]
+    let topics: Vec<_> = [("", "All that the group reads")]
         .into_iter()
         .chain(topics.into_iter().map(|topic| (topic, topic)))
         .collect();
@@ -61,7 +65,7 @@ pub(crate) async fn handle(call: &Call) -> Outcome {
 fn position(call: &Call) -> Result<(To, Command), Failure> {
     let (parameters, command) = (&call.parameters, Command::new("group seek"));
     Ok(match parameters.text("to") {
-        "start" => (To::Anchor(v1::SeekAnchor::Start.into()), command.option("--to", "start")),
+        "start" => (START, command.option("--to", "start")),
         "end" => (To::Anchor(v1::SeekAnchor::End.into()), command.option("--to", "end")),
         "time" => {
             let ms = parameters.time("time", call.now_ms())?;
@@ -88,37 +92,43 @@ fn position(call: &Call) -> Result<(To, Command), Failure> {
 }
 
 async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
-    let (id, topic) = (call.parameters.text("id"), call.parameters.text("topic"));
+    let id = call.parameters.text("id");
     let (to, command) = position(call)?;
-    let partition: Option<i32> = call.parameters.number("partition", "partition")?;
-    let scope = match (topic, partition) {
-        ("", None) => None,
-        ("", Some(_)) => return Err(Failure::invalid("choose the topic to which the partition belongs")),
-        (topic, None) => Some(topic.to_owned()),
-        (topic, Some(partition)) => Some(format!("{topic}:{partition}")),
-    };
-    let topics = scope.iter().map(|_| v1::TopicPartitions {
-        topic: topic.to_owned(),
-        partitions: Vec::from_iter(partition),
-        ..Default::default()
-    });
-    let mut pinned =
-        Vec::from_iter(if let To::TimestampMs(ms) = to { Some(("time", show_time(ms))) } else { None });
-    let request = v1::SeekGroupRequest {
-        group_id: id.to_owned(),
-        to: Some(to),
-        topics: topics.collect(),
-        validate_only,
-    };
-    let partitions = call.groups(Operation::Read).seek_group(request).await?.partitions;
-    pinned.push(("state", fingerprint(&partitions).to_string()));
+    let (scope, topics) = scope(call, &to).await?;
+    let mut partitions = seek(call, to.clone(), topics.clone(), true).await?;
+
+    // The basis includes the committed offsets, so a shift that is submitted twice is applied once.
+    let committed: Vec<u8> = partitions.iter().flat_map(|it| it.before.unwrap_or(-1).to_be_bytes()).collect();
+    let offsets = as_previewed(call, &mut partitions, checksum::crc32c(&committed));
+    let mut pinned = vec![offsets.pin()];
+    if let To::TimestampMs(ms) = to {
+        pinned.push(("time", show_time(ms)));
+    }
+
+    if !validate_only {
+        offsets.check(&call.parameters)?;
+        partitions = match to {
+            // New records do not move these positions, so one atomic request will do.
+            To::Shift(..=0) | START => seek(call, to, topics, false).await?,
+            _ => seek_each(call, &partitions).await?,
+        };
+    }
+
     let what = format!("the offsets of group {id} in {}", plural(partitions.len(), "partition"));
     let moved = || partitions.iter().filter_map(|one| Some(one.after - one.before?));
-    let (again, skipped) =
-        (-moved().filter(|by| *by < 0).sum::<i64>(), moved().filter(|by| *by > 0).sum::<i64>());
+    let again = -moved().filter(|by| *by < 0).sum::<i64>();
+    let skipped = moved().filter(|by| *by > 0).sum::<i64>();
+    let uncommitted = partitions.len() - moved().count();
     let mut will = format!("This resets {what}.");
     will.extend((again > 0).then(|| format!(" The group reads {} again.", plural(again, "record"))));
     will.extend((skipped > 0).then(|| format!(" The group skips {}.", plural(skipped, "record"))));
+    will.extend((uncommitted > 0).then(|| {
+        format!(
+            " In {} without a committed offset, it starts at the new one.",
+            plural(uncommitted, "partition")
+        )
+    }));
+
     let columns = [text("Partition"), numeric("Committed offset"), numeric("New offset"), numeric("Change")];
     Ok(Effect {
         details: partition_table(columns, partitions.iter().map(row)),
@@ -133,13 +143,85 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
     })
 }
 
-/// Changes if a topic is created again or an offset is committed. So a shift that is submitted twice is applied once.
-fn fingerprint(partitions: &[v1::SoughtPartition]) -> u32 {
-    partitions.iter().fold(0, |sum, one| {
-        let parts =
-            [&one.topic_id[..], &one.partition.to_be_bytes(), &one.before.unwrap_or(-1).to_be_bytes()];
-        checksum::crc32c_append(sum, &parts.concat())
-    })
+/// The partitions to reset, as the command and as the request name them.
+async fn scope(call: &Call, to: &To) -> Result<(Option<String>, Vec<v1::TopicPartitions>), Failure> {
+    let named = |topic: &str, partitions| v1::TopicPartitions {
+        topic: topic.to_owned(),
+        partitions,
+        ..Default::default()
+    };
+
+    match (call.parameters.text("topic"), call.parameters.number::<i32>("partition", "partition")?) {
+        // These positions exist only where an offset is committed.
+        ("", None) if matches!(to, To::Shift(_) | To::Group(_)) => Ok((None, Vec::new())),
+        // The broker's default omits partitions without a committed offset, whose older records the group would then read.
+        ("", None) => {
+            let committed = seek(call, to.clone(), Vec::new(), true).await?;
+            let topics: BTreeSet<&str> = committed.iter().map(|one| one.topic.as_str()).collect();
+            Ok((None, topics.into_iter().map(|topic| named(topic, Vec::new())).collect()))
+        }
+        ("", Some(_)) => Err(Failure::invalid("choose the topic to which the partition belongs")),
+        (topic, None) => Ok((Some(topic.to_owned()), vec![named(topic, Vec::new())])),
+        (topic, Some(number)) => Ok((Some(format!("{topic}:{number}")), vec![named(topic, vec![number])])),
+    }
+}
+
+async fn seek(
+    call: &Call,
+    to: To,
+    topics: Vec<v1::TopicPartitions>,
+    validate_only: bool,
+) -> Result<Vec<v1::SoughtPartition>, Failure> {
+    let group_id = call.parameters.text("id").to_owned();
+    let request = v1::SeekGroupRequest { group_id, to: Some(to), topics, validate_only };
+    Ok(call.groups(Operation::Read).seek_group(request).await?.partitions)
+}
+
+/// Moves each partition to its planned offset. A request names only one offset; a plain commit would not be audited.
+async fn seek_each(
+    call: &Call,
+    planned: &[v1::SoughtPartition],
+) -> Result<Vec<v1::SoughtPartition>, Failure> {
+    let mut by_offset: BTreeMap<i64, Vec<v1::TopicPartitions>> = BTreeMap::new();
+    for one in planned {
+        by_offset.entry(one.after).or_default().push(v1::TopicPartitions {
+            topic_id: one.topic_id.clone(),
+            topic: one.topic.clone(),
+            partitions: vec![one.partition],
+        });
+    }
+
+    let seeks = by_offset.into_iter().map(|(offset, topics)| seek(call, To::Offset(offset), topics, false));
+    let seeks: Vec<_> = seeks.collect();
+    let results: Vec<_> = stream::iter(seeks).buffered(PARTITIONS_AT_ONCE).collect().await;
+
+    let mut moved: Vec<_> = results.iter().flatten().flatten().cloned().collect();
+    moved.sort_by(|one, other| (&one.topic_id, one.partition).cmp(&(&other.topic_id, other.partition)));
+    match results.into_iter().find_map(Result::err) {
+        None => Ok(moved),
+        Some(failure) if moved.is_empty() => Err(failure),
+        Some(Failure { status, message }) => {
+            let part = format!("{} of {}", count(moved.len()), plural(planned.len(), "partition"));
+            Err(Failure::new(
+                status,
+                format!("the reset covered only {part}, so preview it again: {message}"),
+            ))
+        }
+    }
+}
+
+/// Limits the new offsets to those of the submitted preview, unless the partitions or the checksum `state` have changed.
+pub(super) fn as_previewed(call: &Call, partitions: &mut [v1::SoughtPartition], state: u32) -> Offsets {
+    let basis = partitions.iter().fold(state, |sum, one| {
+        checksum::crc32c_append(sum, &[&one.topic_id[..], &one.partition.to_be_bytes()].concat())
+    });
+    let offsets =
+        Offsets::new(&call.parameters, basis, partitions.iter().map(|one| Some(one.after)).collect());
+
+    for (one, offset) in partitions.iter_mut().zip(&offsets.each) {
+        one.after = offset.unwrap_or(one.after);
+    }
+    offsets
 }
 
 pub(super) fn row(one: &v1::SoughtPartition) -> [Markup; 4] {

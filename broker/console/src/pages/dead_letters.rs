@@ -133,24 +133,41 @@ fn omissions(call: &Call, letters: &DeadLetterTopic) -> Markup {
 
 fn letter_table(call: &Call, letters: &DeadLetterTopic, found: &Found) -> Markup {
     let columns = [text("Letter"), text("Job"), text("Reason"), numeric("Actions")];
-    let records = found.records.iter().zip(&found.decoded);
-    let rows = records.map(|((partition, record), decoded)| row(call, letters, *partition, record, decoded));
+    let rows = found.records.iter().zip(&found.decoded).map(|((partition, record), decoded)| {
+        let [letter, job, reason] = cells(call, letters, *partition, record, decoded);
+        [letter, job, reason, actions(call, letters, *partition, record.offset)]
+    });
     table("Dead letters", columns, rows)
 }
 
-fn row(
+/// One letter as the list shows it, for the preview of a change.
+pub(crate) async fn letter(
+    call: &Call,
+    letters: &DeadLetterTopic,
+    partition: i32,
+    offset: i64,
+) -> Result<Markup, Failure> {
+    let query = Query { partitions: Some(partition..partition + 1), ..Query::new(Origin::Offset(offset), 1) };
+    let found = query.run(call, &letters.topic.name).await?;
+
+    let records = found.records.iter().zip(&found.decoded).filter(|((_, record), _)| record.offset == offset);
+    let rows = records.map(|((_, record), decoded)| cells(call, letters, partition, record, decoded));
+    Ok(html! {
+        (coverage::errors(&found))
+        div.card.letters { (table("Dead letter", [text("Letter"), text("Job"), text("Reason")], rows)) }
+    })
+}
+
+fn cells(
     call: &Call,
     letters: &DeadLetterTopic,
     partition: i32,
     record: &Record,
     [key, value]: &[Decoded; 2],
-) -> [Markup; 4] {
+) -> [Markup; 3] {
     let position = format!("{partition}@{}", record.offset);
     let permalink = call.options.record_url(&letters.topic.name, "/record", partition, record.offset);
     let attempts = letter_header(record, "delivery.count").and_then(|text| text.parse::<u32>().ok());
-    let url = |page| {
-        letter_url(call, letters, page, partition, record.offset).keeping(&call.parameters, &["cursor"])
-    };
     [
         html! { a href=(permalink) { (position) } div.hint { (time(record.timestamp)) } },
         html! {
@@ -164,17 +181,22 @@ fn row(
             }
         },
         html! { (reason(record)) @if let Some(attempts) = attempts { div.hint { (plural(attempts, "attempt")) } } },
-        html! {
-            form method="post" action=(url("/redrive")) {
-                @if offers_retry(call, letters) {
-                    button.small name="step" value="apply" aria-label={ "Retry " (position) } { "Retry" } " "
-                }
-                @if offers_discard(call, letters) {
-                    a.button.small.danger href=(url("/discard")) aria-label={ "Discard " (position) } { "Discard" }
-                }
-            }
-        },
     ]
+}
+
+/// Both lead to a preview. The list moves up after a change, so a second click on a button would hit another letter.
+fn actions(call: &Call, letters: &DeadLetterTopic, partition: i32, offset: i64) -> Markup {
+    let position = format!("{partition}@{offset}");
+    let url =
+        |page| letter_url(call, letters, page, partition, offset).keeping(&call.parameters, &["cursor"]);
+    html! {
+        @if offers_retry(call, letters) {
+            a.button.small href=(url("/redrive")) aria-label={ "Retry " (position) } { "Retry" } " "
+        }
+        @if offers_discard(call, letters) {
+            a.button.small.danger href=(url("/discard")) aria-label={ "Discard " (position) } { "Discard" }
+        }
+    }
 }
 
 /// Nothing if no header names it. GitHub divides its types into actions.

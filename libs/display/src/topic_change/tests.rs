@@ -112,3 +112,27 @@ fn validation_is_weaker_only_if_no_other_setting_keeps_its_level() {
         assert_eq!(change.weaker_validation("t").is_some(), expected, "{other:?} {key} {before} {after}");
     }
 }
+
+#[test]
+fn a_search_finds_the_first_retained_offset_within_a_percent() {
+    // Each record is appended at the time of its offset.
+    for (since_ms, rounds_max) in [(0, 1), (1, 11), (37, 11), (640, 11), (5000, 11), (i64::MAX, 0)] {
+        let mut partitions = contents(0).partitions;
+        let mut search = AgeSearch::new(&mut partitions, since_ms);
+        let mut rounds = 0;
+        while let [(partition, offset)] = search.probes()[..] {
+            search.report(partition, Some(offset));
+            rounds += 1;
+            assert!(rounds <= rounds_max, "{since_ms}");
+        }
+
+        let exact = since_ms.min(1000);
+        assert!((exact - exact / 100..=exact).contains(&partitions[0].retained_start), "{since_ms}");
+    }
+}
+
+#[test]
+fn a_confirmed_estimate_covers_a_tenth_more() {
+    assert!(!exceeds_estimate(110, 100) && !exceeds_estimate(UNCOUNTED, UNCOUNTED));
+    assert!(exceeds_estimate(111, 100) && exceeds_estimate(1, 0) && exceeds_estimate(UNCOUNTED, 100));
+}

@@ -8,6 +8,7 @@ use caudal_proto::batch::Record;
 use caudal_proto::redrive::{SOURCE_HEADER, is_bookkeeping};
 use caudal_proto::v1;
 
+use super::encoding::FORMAT;
 use crate::changes::command::{Command, word};
 use crate::encoded::{self, as_text, decode};
 use crate::limits::FORM_BYTES_MAX;
@@ -27,7 +28,11 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    pub(super) fn of(record: &Record) -> Result<Fields, Failure> {
+    /// The JSON of a key or a value takes the place of its bytes.
+    pub(super) fn of(
+        record: &Record,
+        [key_json, value_json]: [Option<String>; 2],
+    ) -> Result<Fields, Failure> {
         let cannot = |why: &str| {
             Failure::invalid(format!(
                 "this record cannot be sent again from the console, because {why}: use caudal produce"
@@ -37,13 +42,15 @@ impl Fields {
             true => (String::from_utf8_lossy(bytes).into_owned(), "text"),
             false => (STANDARD.encode(bytes), "base64"),
         };
-        let (key, key_format) = match &record.key {
-            Some(key) => encoded(key, !key.is_empty() && as_text(key, false).is_some()),
-            None => (String::new(), "text"),
+        let (key, key_format) = match (key_json, &record.key) {
+            (Some(json), _) => (json, FORMAT),
+            (None, Some(key)) => encoded(key, !key.is_empty() && as_text(key, false).is_some()),
+            (None, None) => (String::new(), "text"),
         };
-        let (value, value_format) = match &record.value {
-            Some(value) => encoded(value, as_text(value, true).is_some()),
-            None => (String::new(), "null"),
+        let (value, value_format) = match (value_json, &record.value) {
+            (Some(json), _) => (json, FORMAT),
+            (None, Some(value)) => encoded(value, as_text(value, true).is_some()),
+            (None, None) => (String::new(), "null"),
         };
         let kept = || {
             record
@@ -51,13 +58,11 @@ impl Fields {
                 .iter()
                 .filter(|(name, _)| !is_bookkeeping(name) && name != SOURCE_HEADER.as_bytes())
         };
-        let are_text = kept().all(|(_, value)| value.is_none_or(|value| as_text(&value, false).is_some()));
+        let are_text = kept().all(|(_, value)| value.is_none_or(|value| as_trimmed_text(&value).is_some()));
         let mut headers = String::new();
         for (name, value) in kept() {
-            let name = as_text(&name, false).filter(|name| !name.trim().is_empty() && !name.contains('='));
-            headers += name.ok_or_else(|| {
-                cannot("the name of a header is empty, or contains = or a control character")
-            })?;
+            let name = as_trimmed_text(&name).filter(|name| is_header_name(name, value.is_some()));
+            headers += name.ok_or_else(|| cannot("the name of a header cannot be written as name=value"))?;
             headers.extend(value.map(|value| format!("={}", encoded(&value, are_text).0)));
             headers.push('\n');
         }
@@ -75,11 +80,21 @@ impl Fields {
     }
 }
 
+/// The bytes as text, if they survive the removal of the spaces around a header's name and value.
+fn as_trimmed_text(bytes: &[u8]) -> Option<&str> {
+    as_text(bytes, false).filter(|text| text.trim() == *text)
+}
+
+/// A line with a colon and no `=` was meant as a header in the notation of HTTP.
+fn is_header_name(name: &str, has_value: bool) -> bool {
+    !name.is_empty() && !name.contains('=') && (has_value || !name.contains(':'))
+}
+
 #[derive(Debug, PartialEq)]
 pub(super) struct Draft(pub v1::Record);
 
 impl Draft {
-    /// An empty key is null unless it is encoded. A header without `=` has a null value.
+    /// An empty key is null unless it is encoded. A header without `=` has a null value, and spaces around its parts are removed.
     pub(super) fn parse(form: &Parameters) -> Result<Draft, Failure> {
         let has_value = form.text("value_format") != "null";
         if !has_value && !form.text("value").trim().is_empty() {
@@ -89,9 +104,10 @@ impl Draft {
         }
         let value = has_value.then(|| decode(form.text("value"), form.text("value_format"), "the value"));
         let headers = form.text("headers").lines().filter(|line| !line.trim().is_empty()).map(|line| {
-            let (name, value) =
-                line.split_once('=').map_or((line, None), |(name, value)| (name, Some(value)));
-            if name.is_empty() || (value.is_none() && name.contains(": ")) {
+            let (name, value) = line
+                .split_once('=')
+                .map_or((line.trim(), None), |(name, value)| (name.trim(), Some(value.trim())));
+            if !is_header_name(name, value.is_some()) {
                 return Err(Failure::invalid(format!(
                     "expected a header as name=value, but found {:?}",
                     shown(line)
@@ -169,13 +185,13 @@ mod tests {
     proptest! {
         #[test]
         fn a_record_is_sent_again_with_the_same_bytes(
-            key in bytes(), value in bytes(), headers in prop::collection::vec(("[a-c][ é]?", bytes()), 0..3),
+            key in bytes(), value in bytes(), headers in prop::collection::vec(("[a-c]( ?é)?", bytes()), 0..3),
         ) {
             let mut builder = Builder::new();
             let pairs = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
             builder.push(0, key.as_deref(), value.as_deref(), pairs).unwrap();
             let record = records(&builder.finish(Codec::None, None).unwrap(), 0).unwrap().next().unwrap().unwrap();
-            let form = Fields::of(&record).unwrap();
+            let form = Fields::of(&record, [None, None]).unwrap();
             let draft = submit(&[
                 ("key", &form.key), ("key_format", form.key_format),
                 ("value", &form.value), ("value_format", form.value_format),

@@ -1,20 +1,24 @@
 //! Encodes the form's key and value with the topic's subjects. Plain JSON among encoded records would stop their consumers.
 
 use caudal_broker_api::schemas::{SubjectWriter, TopicWriters};
+use caudal_proto::batch::Record;
 use caudal_proto::v1;
-use caudal_schema::{Frame, KEY_SCHEMA_HEADER, Layout, Payload, VALUE_SCHEMA_HEADER};
+use caudal_schema::{Format, Frame, KEY_SCHEMA_HEADER, Layout, Payload, VALUE_SCHEMA_HEADER};
 use maud::{Markup, html};
 
 use super::draft::{Draft, Fields};
 use crate::call::Call;
 use crate::changes::{Command, Target};
+use crate::encoded::as_text;
 use crate::reply::Failure;
+use crate::scan::decode::Decoded;
 use crate::view::widgets::{Tone, message};
 
 /// The value of `key_format` and `value_format` that selects the subject.
 pub(super) const FORMAT: &str = "schema";
 
 const PARTS: [&str; 2] = ["key", "value"];
+const ID_HEADERS: [&str; 2] = [KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER];
 
 /// The subjects of the key and the value, or why they are unknown. The other formats work without them.
 pub(super) struct Schemas(Result<[Option<SubjectWriter>; 2], Failure>);
@@ -43,6 +47,18 @@ impl Schemas {
     pub(super) fn initial(&self) -> Fields {
         let [key_format, value_format] = self.labels().map(|label| if label.is_some() { FORMAT } else { "" });
         Fields { key_format, value_format, ..Fields::default() }
+    }
+
+    /// The JSON of a stored key and value, if the subjects can encode it again; and warnings if that changes their bytes.
+    pub(super) async fn editable(
+        &self,
+        call: &Call,
+        record: &Record,
+        decoded: [Decoded; 2],
+    ) -> Result<([Option<String>; 2], Vec<String>), Failure> {
+        let writers = self.0.clone().unwrap_or_default();
+        let record = record.clone();
+        Ok(call.context.offload(move || editable(&record, &writers, decoded)).await?)
     }
 
     /// The preview may be skipped, so the form itself identifies the versions that it names.
@@ -77,6 +93,40 @@ impl Schemas {
     }
 }
 
+fn editable(
+    record: &Record,
+    writers: &[Option<SubjectWriter>; 2],
+    decoded: [Decoded; 2],
+) -> ([Option<String>; 2], Vec<String>) {
+    let mut texts = [None, None];
+    let mut warnings = Vec::new();
+    for (at, decoded) in decoded.into_iter().enumerate() {
+        let (Some(Ok(json)), Some(SubjectWriter { subject, version, writer })) = (decoded, &writers[at])
+        else {
+            continue;
+        };
+
+        // The copy keeps its headers, and an id in one of them would contradict the new encoding.
+        let has_id_header = record.headers.iter().any(|(name, _)| name == ID_HEADERS[at].as_bytes());
+        let Some(text) = as_text(json.text.as_bytes(), at == 1).filter(|_| !has_id_header) else { continue };
+        let encoded =
+            if at == 0 { writer.encode_key(text.as_bytes()) } else { writer.encode(text.as_bytes()) };
+        let Ok(encoded) = encoded else { continue };
+
+        // Other bytes would be another key, and in Protobuf they may be another type of message.
+        if Some(&encoded[..]) != [record.key.as_deref(), record.value.as_deref()][at] {
+            if at == 0 || json.format == Format::Protobuf {
+                continue;
+            }
+            warnings.push(format!(
+                "the value is encoded again with {subject} version {version}, so its bytes will differ from the original's"
+            ));
+        }
+        texts[at] = Some(json.text);
+    }
+    (texts, warnings)
+}
+
 fn encode(
     mut record: v1::Record,
     writers: &[Option<SubjectWriter>; 2],
@@ -100,8 +150,7 @@ fn encode(
                 *bytes = encoded.map_err(mismatch)?.into();
             }
             (Some(SubjectWriter { subject, writer, .. }), false) => {
-                let header =
-                    record.headers.iter().rfind(|it| it.key == [KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER][at]);
+                let header = record.headers.iter().rfind(|it| it.key == ID_HEADERS[at]);
                 let is_encoded = match writer.layout {
                     Layout::Framed => Frame::find(bytes, header.and_then(|it| it.value.as_deref())).is_some(),
                     Layout::Bare => writer.schema.validate(Payload::bare(bytes)).is_ok(),

@@ -22,11 +22,11 @@ use crate::view::value::{Value, headers, null};
 use crate::view::widgets::{card, command, copy_button, figures};
 
 /// The record that the parameters `partition` and `offset` name, with its partition.
-pub(crate) async fn find(call: &Call) -> Result<(i32, Record), Failure> {
+async fn find(call: &Call) -> Result<(i32, Record), Failure> {
     Ok(find_decoded(call).await?.0)
 }
 
-async fn find_decoded(call: &Call) -> Result<((i32, Record), [Decoded; 2]), Failure> {
+pub(crate) async fn find_decoded(call: &Call) -> Result<((i32, Record), [Decoded; 2]), Failure> {
     let partition = i32::from(call.parameters.required::<u16>("partition", "partition")?);
     let offset = call.parameters.required("offset", "offset")?;
     let query = Query {
