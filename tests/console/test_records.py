@@ -76,6 +76,44 @@ def test_the_end_of_a_long_key_is_visible(tab, site, topic):
         assert tab.rows("Records").locator("td.key").evaluate(is_end_visible), width
 
 
+def test_values_get_the_width_that_short_keys_leave(tab, site, topic):
+    site.produce(topic, ["value"], "-k", "car-7")
+    tab.open(f"topics/{topic}")
+    key, value = (tab.rows("Records").locator(cell).bounding_box()["width"] for cell in ("td.key", "td.value"))
+    assert value > 4 * key
+    assert tab.rows("Records").locator("td.key").evaluate("cell => cell.scrollWidth <= cell.clientWidth")
+
+
+def test_a_highlighted_match_is_visible(tab, site, topic):
+    site.produce(topic, ["x" * 55 + " pin " + "y" * 300, "x" * 300 + " pin"], "-k", "tenants/acme/" * 5)
+    site.produce(topic, ["value"], "-k", "tenants/acme/" * 5 + "pin" + "/tenants/acme" * 5)
+    # Text that a style has cut off is not under the pointer.
+    is_visible = """mark => {
+        mark.scrollIntoView({ block: "center", inline: "nearest" });
+        for (let box = mark; box; box = box.parentElement) box.scrollLeft = 0;
+        const { left, right, top, height } = mark.getBoundingClientRect();
+        return [left + 1, right - 1].every((x) => document.elementFromPoint(x, top + height / 2) === mark);
+    }"""
+    tab.open(f"topics/{topic}?q=pin")
+    marks = tab.main.locator("mark")
+    expect(marks).to_have_count(3)
+    for width in 1280, 900, 375:
+        tab.page.set_viewport_size({"width": width, "height": 700})
+        assert [mark.evaluate(is_visible) for mark in marks.all()] == [True] * 3, width
+
+
+def test_the_label_of_a_format_is_not_cut_off(tab, site, topic):
+    site.must("schema", "register", f"{topic}-value", "-", stdin=b'"string"')
+    tab.open(f"topics/{topic}/produce")
+    tab.reload_until("version 1")
+    fits = """select => {
+        const width = select.offsetWidth;
+        select.style.cssText = "position: absolute; width: max-content";
+        return width >= select.offsetWidth;
+    }"""
+    assert tab.field("Value format").evaluate(fits)
+
+
 def test_a_key_leads_to_its_history(tab, site, topic):
     key = f"../%2F {MARKUP}"
     site.produce(topic, ["first", "second"], "-k", key)

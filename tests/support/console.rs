@@ -70,6 +70,21 @@ impl Client {
         self.send("GET", path, "")
     }
 
+    /// The pages of a list of records, from this one to the last.
+    #[track_caller]
+    pub fn pages(&self, path: &str) -> Vec<Response> {
+        let mut pages = Vec::new();
+        let mut next = Some(path.to_owned());
+        while let Some(path) = next {
+            let page = self.get(&path);
+            assert!(page.status == 200 && pages.len() < 1000, "{page:?}");
+            next =
+                ["Continue search", "Older records", "Newer records"].iter().find_map(|text| page.link(text));
+            pages.push(page);
+        }
+        pages
+    }
+
     pub fn post(&self, path: &str, fields: &[(&str, &str)]) -> Response {
         self.with("content-type", "application/x-www-form-urlencoded").send("POST", path, &encode(fields))
     }
@@ -100,15 +115,55 @@ impl Client {
 
 impl Response {
     pub fn read(connection: &mut impl BufRead) -> Response {
+        let mut response = Response::read_head(connection);
+        assert!(response.read_body(connection), "the body is incomplete: {response:?}");
+        response
+    }
+
+    pub fn read_head(connection: &mut impl BufRead) -> Response {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             assert!(connection.read_line(&mut head).unwrap() > 0, "the connection was closed after {head:?}");
         }
-        let mut response = Response { status: head[9..12].parse().unwrap(), head, body: String::new() };
-        let mut body = vec![0; response.header("content-length").parse().unwrap_or(0)];
-        connection.read_exact(&mut body).unwrap();
-        response.body = String::from_utf8_lossy(&body).into_owned();
-        response
+        Response { status: head[9..12].parse().unwrap(), head, body: String::new() }
+    }
+
+    /// Returns whether the body is complete.
+    pub fn read_body(&mut self, connection: &mut impl BufRead) -> bool {
+        let mut body = vec![0; self.header("content-length").parse().unwrap_or(0)];
+        let is_complete = match self.header("transfer-encoding") {
+            "chunked" => read_chunks(connection, &mut body).is_some(),
+            _ => connection.read_exact(&mut body).is_ok(),
+        };
+        self.body = String::from_utf8_lossy(&body).into_owned();
+        is_complete
+    }
+
+    /// The address of the first visible link with this text.
+    pub fn link(&self, text: &str) -> Option<String> {
+        let links =
+            self.body.split("<a ").skip(1).filter_map(|rest| rest.split_once("</a>")?.0.split_once('>'));
+        let mut visible = links.filter(|(attributes, _)| !attributes.contains(" hidden"));
+        let (attributes, _) = visible.find(|(_, content)| content.rsplit('>').next() == Some(text))?;
+        Some(attributes.split_once("href=\"")?.1.split('"').next()?.replace("&amp;", "&"))
+    }
+
+    /// The partition and the offset of each record in a list.
+    pub fn places(&self) -> Vec<(i64, i64)> {
+        let places = self
+            .body
+            .split("data-place=\"")
+            .skip(1)
+            .filter_map(|rest| rest.split_once('"')?.0.split_once('-'));
+        places.map(|(partition, offset)| (partition.parse().unwrap(), offset.parse().unwrap())).collect()
+    }
+
+    /// The same for a download.
+    #[track_caller]
+    pub fn downloaded_places(&self) -> Vec<(i64, i64)> {
+        assert_eq!(self.status, 200, "{self:?}");
+        let records = self.body.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        records.map(|it| (it["partition"].as_i64().unwrap(), it["offset"].as_i64().unwrap())).collect()
     }
 
     /// Empty if it is missing.
@@ -134,6 +189,22 @@ impl Response {
             self.status == status && self.body.contains(text),
             "expected {status} and {text:?}: {self:?}"
         );
+    }
+}
+
+/// `None` if the connection ends before the last chunk.
+fn read_chunks(connection: &mut impl BufRead, body: &mut Vec<u8>) -> Option<()> {
+    loop {
+        let mut line = String::new();
+        connection.read_line(&mut line).ok()?;
+        let size = usize::from_str_radix(line.trim_end(), 16).ok()?;
+
+        let mut chunk = vec![0; size + "\r\n".len()];
+        connection.read_exact(&mut chunk).ok()?;
+        body.extend(&chunk[..size]);
+        if size == 0 {
+            return Some(());
+        }
     }
 }
 

@@ -37,6 +37,7 @@ use caudal_broker_api::RequestContext;
 use http::{Request, Response, StatusCode};
 
 pub use self::limits::FORM_BYTES_MAX;
+pub use self::pages::records::download::Download;
 pub use self::routes::{Route, routes};
 
 /// The settings of the console.
@@ -73,6 +74,8 @@ impl Console {
     }
 
     /// Responds to a request whose path includes the prefix. `context` is bound to the visitor.
+    ///
+    /// If the response has a [`Download`] as an extension, its body is only the beginning of the file.
     pub async fn handle(
         &self,
         context: RequestContext,

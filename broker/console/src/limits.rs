@@ -22,8 +22,22 @@ pub(crate) const DETAIL_BYTES: usize = 256 << 10;
 /// A match is highlighted only within these bytes of a value, because that search is outside the scan's time limit.
 pub(crate) const HIGHLIGHT_BYTES: usize = 16 << 10;
 
-/// The file of a page's records. It is built in memory, and escapes can make it six times as large as the records.
+/// What a download has in memory: the file of a page, or one part of the file of all results. Escapes can make it six times as
+/// large as the records.
 pub(crate) const DOWNLOAD_BYTES_MAX: usize = 64 << 20;
+
+/// The records that the address of a download may list: as many as a live tail keeps.
+pub(crate) const DOWNLOAD_PLACES_MAX: usize = 500;
+
+/// One step of a download reads this many bytes or records, and then lets other scans take their turn.
+pub(crate) const EXPORT_BYTES: usize = 4 << 20;
+pub(crate) const EXPORT_RECORDS: usize = 10_000;
+
+/// The same step in the download of a page, whose records may be far apart.
+pub(crate) const EXPORT_SPARSE_BYTES: usize = 16 << 10;
+
+/// How long a download waits for a leader that returns no records: a quota of 10 KB/s allows one fetch of 1 MiB in this time.
+pub(crate) const EXPORT_QUOTA_WAIT_MS: u64 = 120_000;
 
 /// JSON is not indented further than this. Otherwise its formatted size would grow with the square of its depth.
 pub(crate) const JSON_INDENT_MAX: usize = 24;

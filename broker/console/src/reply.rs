@@ -7,11 +7,11 @@ use http::header::{ALLOW, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderV
 use http::{Response, StatusCode};
 use maud::{Markup, html};
 
-use crate::Options;
 use crate::url::Url;
 use crate::view::layout::{Frame, Page, Section};
 use crate::view::text::sentence;
 use crate::view::widgets::empty;
+use crate::{Download, Options};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -22,6 +22,8 @@ pub(crate) enum Reply {
     Redirect(Url),
     /// A file name, which consists of a topic's name and digits, and the content.
     Download(String, Bytes),
+    /// The same with only the beginning of the content, and its rest.
+    LongDownload(String, Bytes, Box<Download>),
     /// The path exists, but only for these methods.
     WrongMethod(&'static str),
 }
@@ -47,6 +49,11 @@ impl Reply {
                 CONTENT_DISPOSITION,
                 &format!("attachment; filename=\"{name}\""),
             ),
+            Reply::LongDownload(name, first, rest) => {
+                let mut response = Reply::Download(name, first).into_response(frame);
+                response.extensions_mut().insert(*rest);
+                response
+            }
             Reply::WrongMethod(allowed) => {
                 let message = format!("this address accepts only {allowed}");
                 let page = Failure::new(StatusCode::METHOD_NOT_ALLOWED, message).into_page(frame.options);

@@ -2,6 +2,7 @@
 
 mod connections;
 mod dead_letters;
+mod downloads;
 mod exposure;
 mod import_mode;
 mod keys;
@@ -10,4 +11,6 @@ mod login;
 mod losses;
 mod previews;
 mod produce;
+mod search;
+mod tiered;
 mod validation;

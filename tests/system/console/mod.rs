@@ -5,4 +5,5 @@ mod exposure;
 mod login;
 mod outages;
 mod permissions;
+mod records;
 mod webhooks;

@@ -34,6 +34,7 @@ struct Event {
 pub(crate) async fn page(call: &Call) -> Outcome {
     let query = Query {
         cursor: Cursor::parse(call.parameters.text("cursor"))?,
+        earlier: coverage::earlier(&call.parameters)?,
         filter: Filter::parse(call.parameters.text("q").trim(), "text", "value")?,
         ..Query::new(Origin::Newest, RECORDS_PER_PAGE)
     };
@@ -67,7 +68,8 @@ pub(crate) async fn page(call: &Call) -> Outcome {
                 a href=(call.options.topic_url(TOPIC, "")) { "Open the topic" }
             }
             (coverage::summary(&found, &query))
-            @if found.records.is_empty() { p.blank { "No event matches." } } @else { (table("Audit log", columns, rows)) }
+            @if !found.records.is_empty() { (table("Audit log", columns, rows)) }
+            @else { div.blank { (coverage::nothing_yet(&found, &query).unwrap_or_else(|| html! { "No event matches." })) } }
             (coverage::links(&found, &query, list.keeping(&call.parameters, &["q"])))
         }
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use caudal_broker_api::RequestContext;
@@ -13,6 +13,7 @@ use caudal_proto::v1::get_schema_request::Schema as Lookup;
 use caudal_schema::{
     Format, Frame, JsonForm, KEY_SCHEMA_HEADER, Schema, SchemaId, VALUE_SCHEMA_HEADER, decode_bare,
 };
+use http::StatusCode;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -21,8 +22,6 @@ use crate::limits::{
     SCHEMAS_PER_SCAN,
 };
 use crate::reply::Failure;
-
-const UNAVAILABLE: &str = "the schema registry is unavailable";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
@@ -56,11 +55,13 @@ pub(super) struct Decoder {
     context: RequestContext,
     runtime: Handle,
     /// The schemas to try if the topic's values contain no id, or why they are unknown.
-    bound: Option<Result<Vec<i32>, String>>,
+    bound: Option<Result<Vec<i32>, Failure>>,
     /// By part, because binary keys that look like ids must not use up the lookups for values.
     lookups: Mutex<[Lookups; 2]>,
     /// The keys and values that a search could not decode.
     unsearched: AtomicU64,
+    /// A schema is unknown only because the registry was unavailable.
+    missed_registry: AtomicBool,
 }
 
 impl Decoder {
@@ -78,8 +79,14 @@ impl Decoder {
             None => None,
         };
 
-        let (context, runtime) = (context.clone(), Handle::current());
-        Some(Decoder { context, runtime, bound, lookups: Mutex::default(), unsearched: AtomicU64::new(0) })
+        Some(Decoder {
+            context: context.clone(),
+            runtime: Handle::current(),
+            bound,
+            lookups: Mutex::default(),
+            unsearched: AtomicU64::new(0),
+            missed_registry: AtomicBool::new(false),
+        })
     }
 
     /// The text to search instead of the stored bytes.
@@ -91,6 +98,16 @@ impl Decoder {
 
     pub(super) fn unsearched(&self) -> u64 {
         self.unsearched.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_missed_the_registry(&self) -> bool {
+        self.missed_registry.load(Ordering::Relaxed)
+    }
+
+    /// Notes a failed request to the registry, and returns its message.
+    fn note(&self, failure: &Failure) -> String {
+        self.missed_registry.fetch_or(failure.status == StatusCode::SERVICE_UNAVAILABLE, Ordering::Relaxed);
+        failure.message.clone()
     }
 
     /// The key and the value of each record, within a budget of bytes and time.
@@ -130,8 +147,9 @@ impl Decoder {
         }
     }
 
-    fn convert_bare(&self, ids: &Result<Vec<i32>, String>, bytes: &[u8]) -> Result<Json, String> {
-        let schemas = ids.as_ref()?.iter().map(|id| self.schema(SchemaId::Number(*id), Part::Value));
+    fn convert_bare(&self, ids: &Result<Vec<i32>, Failure>, bytes: &[u8]) -> Result<Json, String> {
+        let ids = ids.as_ref().map_err(|failure| self.note(failure))?;
+        let schemas = ids.iter().map(|id| self.schema(SchemaId::Number(*id), Part::Value));
         let (versions, failures): (Vec<_>, Vec<_>) = schemas.partition(Result::is_ok);
         let versions: Vec<_> = versions.into_iter().flatten().collect();
         let decoded = decode_bare(&versions, bytes, JsonForm::text(DECODED_BYTES_MAX));
@@ -165,8 +183,8 @@ impl Decoder {
             self.runtime.block_on(async { timeout(SCHEMA_WAIT, self.context.parsed_schema(request)).await });
         let (result, failures) = match response {
             Ok(Ok(found)) => (Ok(found), 0),
-            Ok(Err(failed)) => (Err(Failure::from(failed).message), 1),
-            Err(_) => (Err(UNAVAILABLE.to_owned()), FAILED_LOOKUPS_MAX),
+            Ok(Err(failed)) => (Err(self.note(&failed.into())), 1),
+            Err(_) => (Err(self.note(&unavailable())), FAILED_LOOKUPS_MAX),
         };
         lookups.failures += failures;
         if lookups.results.len() == SCHEMAS_PER_SCAN {
@@ -177,11 +195,16 @@ impl Decoder {
     }
 }
 
-async fn newest_ids(context: &RequestContext, name: String) -> Result<Vec<i32>, String> {
+fn unavailable() -> Failure {
+    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the schema registry is unavailable")
+}
+
+async fn newest_ids(context: &RequestContext, name: String) -> Result<Vec<i32>, Failure> {
     let listed =
         timeout(SCHEMA_WAIT, context.list_subjects(v1::ListSubjectsRequest { name, deleted: true })).await;
-    let mut listed = listed.map_err(|_| UNAVAILABLE)?.map_err(|failed| Failure::from(failed).message)?;
-    let mut versions = listed.subjects.pop().ok_or("the topic's subject does not exist")?.versions;
+    let mut listed = listed.map_err(|_| unavailable())??;
+    let absent = || Failure::new(StatusCode::NOT_FOUND, "the topic's subject does not exist");
+    let mut versions = listed.subjects.pop().ok_or_else(absent)?.versions;
     versions.sort_by_key(|it| (it.deleted, -it.version));
     Ok(versions.iter().take(BOUND_VERSIONS).map(|it| it.id).collect())
 }

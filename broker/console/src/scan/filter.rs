@@ -1,17 +1,16 @@
 //! What a search looks for: a text, a regular expression, `field = value`, or the dead letters of a queue.
 
-use std::fmt::Write;
 use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_proto::batch::Record;
 use caudal_proto::redrive::{Progress, is_letter_of};
-use regex::bytes::{Regex, RegexBuilder};
 
 use super::decode::{Decoder, Part};
+use super::pattern::Pattern;
 use crate::escapes;
 use crate::json::{self, Token};
-use crate::limits::{REGEX_BYTES_MAX, SEARCH_BYTES_MAX};
+use crate::limits::SEARCH_BYTES_MAX;
 use crate::reply::Failure;
 
 /// The values of the parameters `match` and `in`, with their labels. The first is the default.
@@ -31,7 +30,7 @@ pub(crate) struct Filter {
 
 #[derive(Debug, Clone)]
 enum Test {
-    Pattern(Regex),
+    Pattern(Pattern),
     /// A field of a JSON document, or a header. A value in quotes matches only strings.
     Field {
         path: String,
@@ -55,9 +54,9 @@ impl Filter {
             return Err(Failure::invalid(format!("the search text is longer than {SEARCH_BYTES_MAX} bytes")));
         }
         let test = match kind {
-            "regex" => Test::Pattern(compile(RegexBuilder::new(text).size_limit(REGEX_BYTES_MAX))?),
+            "regex" => Test::Pattern(Pattern::regex(text)?),
             "field" => field(text)?,
-            _ => Test::Pattern(compile(&mut RegexBuilder::new(&in_any_case(text)))?),
+            _ => Test::Pattern(Pattern::text(text)?),
         };
         let includes = |name| part == name || !matches!(part, "key" | "value" | "headers");
         Ok(Some(Filter {
@@ -103,14 +102,14 @@ impl Filter {
 
     /// The first match in a key or a value, to highlight it.
     pub(crate) fn find(&self, text: &str, is_key: bool) -> Option<Range<usize>> {
-        let Test::Pattern(regex) = &self.test else { return None };
+        let Test::Pattern(pattern) = &self.test else { return None };
         let is_searched = if is_key { self.in_key } else { self.in_value };
         if !is_searched {
             return None;
         }
         let bytes = text.as_bytes();
-        let found = regex.find(bytes).map(|found| found.range()).or_else(|| {
-            let found = regex.find(&escapes::resolved(bytes)?)?.range();
+        let found = pattern.find(bytes).or_else(|| {
+            let found = pattern.find(&escapes::resolved(bytes)?)?;
             Some(escapes::original_position(bytes, found.start)..escapes::original_position(bytes, found.end))
         })?;
         Some(text.floor_char_boundary(found.start)..text.ceil_char_boundary(found.end))
@@ -125,7 +124,7 @@ fn in_either_form(bytes: &[u8], passes: impl Fn(&[u8]) -> bool) -> bool {
 impl Test {
     fn passes(&self, bytes: &[u8]) -> bool {
         match self {
-            Test::Pattern(regex) => in_either_form(bytes, |bytes| regex.is_match(bytes)),
+            Test::Pattern(pattern) => in_either_form(bytes, |bytes| pattern.is_match(bytes)),
             Test::PendingLetter { .. } => false,
             Test::Field { path, value, is_quoted } => str::from_utf8(bytes).is_ok_and(|text| {
                 json::has_field(text, path, |token, text| match token {
@@ -153,27 +152,10 @@ fn field(text: &str) -> Result<Test, Failure> {
     })
 }
 
-/// A pattern for the text in upper or lower case. The Unicode tables that `(?i)` needs are not compiled into the broker.
-fn in_any_case(text: &str) -> String {
-    let mut pattern = String::new();
-    for c in text.chars() {
-        let mut cases = vec![c.to_string(), c.to_lowercase().to_string(), c.to_uppercase().to_string()];
-        cases.sort();
-        cases.dedup();
-        let cases: Vec<String> = cases.iter().map(|case| regex::escape(case)).collect();
-        write!(pattern, "(?:{})", cases.join("|")).expect("invariant: writing to a string succeeds");
-    }
-    pattern
-}
-
-fn compile(builder: &mut RegexBuilder) -> Result<Regex, Failure> {
-    builder.unicode(false).build().map_err(|error| {
-        let why = match error {
-            regex::Error::CompiledTooBig(_) => "it is too large; use smaller repetition counts".to_owned(),
-            other => other.to_string().rsplit("error: ").next().unwrap_or_default().to_owned(),
-        };
-        Failure::invalid(format!("the regular expression is not valid: {why}"))
-    })
+/// Whether a search text has the form `customer.id = 42`, unlike a sentence, a URL or base64.
+pub(crate) fn looks_like_field(text: &str) -> bool {
+    let is_path = |path: &str| path.chars().all(|c| c.is_alphanumeric() || "._-$@".contains(c));
+    matches!(field(text), Ok(Test::Field { path, value, .. }) if is_path(&path) && !value.is_empty())
 }
 
 #[cfg(test)]

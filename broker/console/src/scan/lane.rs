@@ -22,6 +22,8 @@ pub(super) struct Lane {
     pub matches: VecDeque<Record>,
     /// Why the rest cannot be read.
     pub error: Option<String>,
+    /// The error is that the leader returns no records, as it does while the user is above the fetch quota.
+    pub is_starved: bool,
     /// The size of the next fetch.
     pub fetch_bytes: u32,
     backwards: bool,
@@ -48,6 +50,7 @@ impl Lane {
             range,
             matches: VecDeque::new(),
             error: None,
+            is_starved: false,
             fetch_bytes: (PARTITION_FETCH_BYTES / lanes).clamp(4 << 10, 64 << 10),
             backwards: plan.backwards,
             timestamp: None,
@@ -90,6 +93,14 @@ impl Lane {
 
     /// Takes the result of a fetch at [`Lane::fetch_offset`].
     pub(super) fn accept(&mut self, result: &v1::FetchResult, plan: &Plan, budget: &mut Budget) {
+        // Retention or a trim has deleted the offset since the scan began.
+        let is_outside =
+            result.error.as_ref().is_some_and(|error| error.reason() == v1::Reason::OffsetOutOfRange);
+        if is_outside && result.log_start > self.fetch_offset() {
+            self.unread.start = result.log_start.min(self.unread.end);
+            return;
+        }
+
         let decoded = match &result.error {
             Some(error) => Err(error.message.clone()),
             None => self.decode(result, budget).map_err(|error| format!("cannot decode a batch: {error}")),
@@ -100,6 +111,7 @@ impl Lane {
             Ok(decoded) if decoded.covered.is_empty() => match self.fetch_bytes < FETCH_BYTES {
                 true => self.fetch_bytes = FETCH_BYTES.min(self.fetch_bytes * 4),
                 false => {
+                    self.is_starved = true;
                     self.error =
                         Some(format!("the leader returned nothing at offset {}", self.fetch_offset()))
                 }

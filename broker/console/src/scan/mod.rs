@@ -6,31 +6,31 @@
 
 mod cursor;
 pub(crate) mod decode;
+pub(crate) mod export;
 pub(crate) mod filter;
 pub(crate) mod history;
 mod lane;
 mod merge;
+mod pattern;
+mod source;
 mod turns;
 
 use std::fmt::Display;
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker_api::access::Operation;
-use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::batch::Record;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use http::StatusCode;
 
 pub(crate) use self::cursor::Cursor;
-use self::decode::{Decoded, Decoder};
+use self::decode::Decoded;
 use self::filter::Filter;
-use self::merge::{Budget, Merge, Plan};
+use self::source::Source;
 pub(crate) use self::turns::Turns;
 use crate::call::Call;
-use crate::limits::{PARTITIONS_PER_SCAN, POLL_MS, READ_PATIENCE, SCAN_BYTES, SCAN_MS};
+use crate::limits::{PARTITIONS_PER_SCAN, READ_PATIENCE, SCAN_BYTES};
 use crate::reply::Failure;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +48,8 @@ pub(crate) struct Query {
     pub origin: Origin,
     /// Where an earlier scan ended.
     pub cursor: Option<Cursor>,
+    /// The number of records on the pages before the cursor.
+    pub earlier: u64,
     /// `None` means all. Only the first [`PARTITIONS_PER_SCAN`] are read.
     pub partitions: Option<Range<i32>>,
     pub filter: Option<Filter>,
@@ -89,10 +91,19 @@ impl Found {
         self.partitions.iter().map(|one| one.remaining).sum()
     }
 
-    /// Repeats this page, even if records have arrived since.
-    pub(crate) fn this_page(&self, query: &Query) -> Cursor {
-        let start = |one: &Coverage| if query.is_backwards() { one.scanned.end } else { one.scanned.start };
-        self.cursor(|one| one.next.map(|next| if one.scanned.is_empty() { next } else { start(one) }))
+    /// How many offsets open transactions hide.
+    pub(crate) fn hidden(&self) -> i64 {
+        self.partitions.iter().map(|one| one.hidden).sum()
+    }
+
+    /// The number of partitions that could not be read.
+    pub(crate) fn failed(&self) -> usize {
+        self.partitions.iter().filter(|one| one.error.is_some()).count()
+    }
+
+    /// Whether another page may have records. The offsets of a partition without a leader are unknown, and not in `remaining`.
+    pub(crate) fn has_more(&self) -> bool {
+        self.remaining() > 0 || self.failed() > 0
     }
 
     pub(crate) fn next_page(&self) -> Cursor {
@@ -110,7 +121,7 @@ impl Found {
 
 impl Query {
     pub(crate) fn new(origin: Origin, limit: usize) -> Query {
-        Query { origin, cursor: None, partitions: None, filter: None, uncommitted: false, limit }
+        Query { origin, cursor: None, earlier: 0, partitions: None, filter: None, uncommitted: false, limit }
     }
 
     pub(crate) fn is_backwards(&self) -> bool {
@@ -118,35 +129,18 @@ impl Query {
     }
 
     pub(crate) async fn run(&self, call: &Call, name: &str) -> Result<Found, Failure> {
-        let topic = call.topics(Operation::Read).topic_by_name(name)?;
-        let (topic_id, count) = (topic_id_bytes(topic.id), topic.partition_count());
-        if self.cursor.as_ref().is_some_and(|cursor| cursor.topic_id != topic_id) {
-            return Err(Failure::recreated(name));
-        }
-        let Range { start, end } = self.partitions.clone().unwrap_or(0..count);
-        if start >= count {
-            let message =
-                format!("topic {name} has no partition {start}: its partitions are 0 to {}", count - 1);
-            return Err(Failure::new(StatusCode::NOT_FOUND, message));
-        }
-        let partitions = start..end.min(count).min(start + PARTITIONS_PER_SCAN);
-        let reference = Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id.clone())) });
-        let at = match self.origin {
-            Origin::Time(ms) => At::TimestampMs(ms),
-            _ => At::Anchor(v1::OffsetAnchor::End.into()),
-        };
-        let items = partitions.clone().map(|partition| v1::ListOffsetsItem {
-            topic: reference.clone(),
-            partition: Some(partition),
-            at: Some(at),
-        });
-        let request = v1::ListOffsetsRequest { items: items.collect() };
-        let logs = call.context.relay_list_offsets(request, READ_PATIENCE).await?.results;
+        let mut source = Source::open(call, name, self.cursor.as_ref().map(|cursor| &cursor.topic_id))?;
+        let Range { start, end } = self.selected(&source)?;
+        let partitions = start..end.min(start + PARTITIONS_PER_SCAN);
+        let logs = self.logs(&source, partitions.clone()).await?;
         let ranges =
             partitions.zip(logs.iter().enumerate()).map(|(number, (at, log))| (number, self.range(at, log)));
-        let decoder = Decoder::for_topic(&call.context, &topic).await.map(Arc::new);
-        let (merge, decoded, elapsed_ms) =
-            self.read(call, reference, ranges.collect(), decoder.clone()).await?;
+
+        source.load_schemas().await;
+        let scan = source.read(self, ranges.collect(), SCAN_BYTES).await?;
+        let elapsed_ms = scan.elapsed_ms;
+        let (merge, decoded) = source.decode(scan).await?;
+
         let coverage =
             merge.lanes.iter().zip(logs).enumerate().map(|(at, (lane, log))| self.coverage(at, lane, log));
         Ok(Found {
@@ -155,10 +149,42 @@ impl Query {
             bytes: merge.budget.bytes,
             records: merge.records,
             decoded,
-            unsearched: decoder.map_or(0, |decoder| decoder.unsearched()),
-            topic_id,
+            unsearched: source.decoder.as_ref().map_or(0, |decoder| decoder.unsearched()),
+            topic_id: source.topic_id(),
             elapsed_ms,
         })
+    }
+
+    /// The query's partitions that exist.
+    fn selected(&self, source: &Source) -> Result<Range<i32>, Failure> {
+        let count = source.topic.partition_count();
+        let Range { start, end } = self.partitions.clone().unwrap_or(0..count);
+        if start >= count {
+            let name = &source.topic.name;
+            let message =
+                format!("topic {name} has no partition {start}: its partitions are 0 to {}", count - 1);
+            return Err(Failure::new(StatusCode::NOT_FOUND, message));
+        }
+        Ok(start..end.min(count))
+    }
+
+    /// The start and the end of each partition, and the offset of the query's time.
+    async fn logs(
+        &self,
+        source: &Source,
+        partitions: Range<i32>,
+    ) -> Result<Vec<v1::ListOffsetsResult>, Failure> {
+        let at = match self.origin {
+            Origin::Time(ms) => At::TimestampMs(ms),
+            _ => At::Anchor(v1::OffsetAnchor::End.into()),
+        };
+        let items = partitions.map(|partition| v1::ListOffsetsItem {
+            topic: Some(source.reference()),
+            partition: Some(partition),
+            at: Some(at),
+        });
+        let request = v1::ListOffsetsRequest { items: items.collect() };
+        Ok(source.context.relay_list_offsets(request, READ_PATIENCE).await?.results)
     }
 
     fn position(&self, at: usize) -> Option<i64> {
@@ -181,52 +207,6 @@ impl Query {
         };
         let position = self.position(at).unwrap_or(origin).clamp(log.log_start, end);
         if self.origin == Origin::Newest { log.log_start..position } else { position..end }
-    }
-
-    async fn read(
-        &self,
-        call: &Call,
-        topic: Option<v1::TopicRef>,
-        ranges: Vec<(i32, Range<i64>)>,
-        decoder: Option<Arc<Decoder>>,
-    ) -> Result<(Merge, Vec<[Decoded; 2]>, u64), Failure> {
-        let has_offsets = ranges.iter().any(|(_, range)| !range.is_empty());
-        let mut turn = if has_offsets { Some(call.turns.take(self).await?) } else { None };
-        let clock = call.context.clock();
-        let started_ms = clock.now().mono_ms;
-        let deadline_us = clock.micros() + 1000 * if self.origin == Origin::Tail { POLL_MS } else { SCAN_MS };
-        let budget = Budget {
-            bytes: 0,
-            bytes_max: SCAN_BYTES,
-            timer: Box::new(move || clock.micros() >= deadline_us),
-        };
-        let filter = self.filter.clone().map(|filter| filter.decoding(decoder.clone()));
-        let plan = Plan { backwards: self.is_backwards(), filter, limit: self.limit };
-        let isolation = if self.uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
-        let mut merge = Merge::new(ranges, plan, budget);
-        loop {
-            let mut items = merge.next_fetch();
-            if items.is_empty() {
-                break;
-            }
-            items.iter_mut().for_each(|item| item.topic.clone_from(&topic));
-            let request = v1::FetchRequest { items, isolation: isolation.into(), ..Default::default() };
-            let results = call.context.relay_fetch(request, READ_PATIENCE).await?.results;
-            // The turn goes along: the work continues if the browser disconnects.
-            let testing = tokio::task::spawn_blocking(move || {
-                merge.accept(&results);
-                (merge, turn)
-            });
-            (merge, turn) = testing.await.map_err(failed)?;
-        }
-        let elapsed_ms = clock.now().mono_ms - started_ms;
-        let Some(decoder) = decoder.filter(|_| !merge.records.is_empty()) else {
-            let decoded = merge.records.iter().map(|_| [None, None]).collect();
-            return Ok((merge, decoded, elapsed_ms));
-        };
-        let decoding = tokio::task::spawn_blocking(move || (decoder.page(&merge.records), merge, turn));
-        let (decoded, merge, _) = decoding.await.map_err(failed)?;
-        Ok((merge, decoded, elapsed_ms))
     }
 
     fn coverage(&self, at: usize, lane: &lane::Lane, log: v1::ListOffsetsResult) -> Coverage {
@@ -263,6 +243,7 @@ fn failed(error: impl Display) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use super::merge::Plan;
     use super::*;
 
     fn log() -> v1::ListOffsetsResult {

@@ -13,6 +13,20 @@ const TAIL_BYTES: usize = 16;
 /// The same for a binary key, whose bytes take three columns each.
 const BINARY_TAIL_BYTES: usize = TAIL_BYTES / 3;
 
+/// The columns of a key that fits into the narrowest table column.
+const SHORT_COLUMNS: usize = 8;
+
+/// Tells the stylesheet how wide the table column must be; `None` for a short key.
+pub(crate) fn key_width(key: &[u8]) -> Option<&'static str> {
+    // A binary key follows a tag that is five columns wide.
+    let columns = Value::new(key, TAIL_BYTES + 1).text().map_or(5 + 3 * key.len(), |_| key.len());
+    match columns {
+        0..=SHORT_COLUMNS => None,
+        _ if columns <= TAIL_BYTES => Some("medium"),
+        _ => Some("long"),
+    }
+}
+
 /// The key on one line, with `found` highlighted.
 pub(crate) fn key_line(key: &[u8], found: Option<Range<usize>>) -> Markup {
     let whole = Value::new(key, key.len());
@@ -57,7 +71,9 @@ mod tests {
         fn a_match_is_highlighted_in_both_parts(before in "[a注]{0,9}", needle in "[bé]{1,9}", after in "[a注]{0,9}") {
             let key = format!("{before}{needle}{after}");
             let line = key_line(key.as_bytes(), Some(before.len()..before.len() + needle.len())).into_string();
-            let joined = line.replace("<span class=\"head\">", "").replace("</span>", "").replace("</mark><mark>", "");
+            let spans = ["head", "found", "before", "after"].map(|class| format!("<span class=\"{class}\">"));
+            let tags = spans.iter().map(String::as_str).chain(["</span>", "<bdi dir=\"ltr\">", "</bdi>", "</mark><mark>"]);
+            let joined = tags.fold(line, |line, tag| line.replace(tag, ""));
             proptest::prop_assert_eq!(joined, format!("{before}<mark>{needle}</mark>{after}"));
         }
     }

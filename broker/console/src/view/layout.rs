@@ -169,6 +169,7 @@ pub(super) fn document(options: &Options, title: &str, class: &str, body: Markup
                 link rel="stylesheet" href=(assets::url(options, "console.css"));
                 // Not deferred: it sets the theme before the first paint.
                 script src=(assets::url(options, "console.js")) {}
+                script src=(assets::url(options, "tail.js")) defer {}
             }
             body class=(class) { (body) }
         }

@@ -73,13 +73,20 @@ impl<'a> Value<'a> {
         let start = text.floor_char_boundary(start);
         let end = text.floor_char_boundary(start + LINE_BYTES);
         let found = found.start..found.end.min(end);
+        let before = html! { @if start > 0 { "…" } (visible(&text[start..found.start])) };
+        let after = html! { (visible(&text[found.end..end])) @if end < self.size { "…" } };
         html! {
             @if text.is_empty() { span.tag { "empty" } }
-            @if start > 0 { "…" }
-            (visible(&text[start..found.start]))
-            @if !found.is_empty() { mark { (visible(&text[found.clone()])) } }
-            (visible(&text[found.end..end]))
-            @if end < self.size { "…" }
+            @if found.is_empty() {
+                (before) (after)
+            } @else {
+                // In a narrow column, the stylesheet shortens the text on both sides of the match.
+                span.found {
+                    @if found.start > 0 { span.before { bdi dir="ltr" { (before) } } }
+                    mark { (visible(&text[found.clone()])) }
+                    @if found.end < self.size { span.after { (after) } }
+                }
+            }
         }
     }
 
@@ -199,7 +206,9 @@ mod tests {
         fn a_match_is_visible_wherever_it_is(before in "[a注<]{0,300}", after in "[a注<]{0,300}") {
             let text = format!("{before}needle{after}");
             let line = Value::new(text.as_bytes(), 4096).line(Some(before.len()..before.len() + 6)).into_string();
-            proptest::prop_assert!(line.contains("<mark>needle</mark>") && line.matches('<').count() == 2);
+            proptest::prop_assert!(line.contains("<mark>needle</mark>"));
+            let tags = 4 + if before.is_empty() { 0 } else { 4 } + if after.is_empty() { 0 } else { 2 };
+            proptest::prop_assert_eq!(line.matches('<').count(), tags);
         }
 
         #[test]

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use caudal_broker_api::access::Credentials;
 use caudal_broker_api::listener::{Acceptor, accept_client};
+use caudal_broker_console::Download;
 use caudal_broker_monitoring::Monitor;
+use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
@@ -21,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::console::{ConsoleOptions, ConsoleService};
+use crate::console::{Chunks, ConsoleOptions, ConsoleService};
 use crate::limits;
 use crate::routes::{Routes, Whole, text};
 use crate::thread::RuntimeThread;
@@ -170,20 +172,26 @@ impl Server {
         request: Request<Incoming>,
         client: Credentials,
         activity: &watch::Sender<Activity>,
-    ) -> Response<Whole> {
+    ) -> Response<Either<Whole, Chunks>> {
         activity.send_replace(Activity::Active);
         // The library checks its limit only while a head is incomplete.
         if head_bytes(&request) > limits::HTTP_HEAD_BYTES_MAX {
             let why = "the request's header is too large: delete the cookies for this host\n";
-            return closing(text(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, why));
+            return closing(text(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, why)).map(Either::Left);
         }
         if let Some(console) = self.console.as_ref().filter(|console| console.serves(&request)) {
-            let response = console.respond(request, client, activity.clone()).await;
+            let mut response = console.respond(request, client, activity.clone()).await;
+            if let Some(rest) = response.extensions_mut().remove::<Download>() {
+                // The connection stays active to its end, so it serves no further request.
+                return closing(
+                    response.map(|first| Either::Right(console.stream(first, rest, activity.clone()))),
+                );
+            }
             activity.send_replace(Activity::Idle);
-            return response.map(Whole::from);
+            return response.map(|page| Either::Left(page.into()));
         }
         // Simple probes read until the connection closes.
-        closing(self.routes.answer(request.method(), request.uri(), &client).await)
+        closing(self.routes.answer(request.method(), request.uri(), &client).await).map(Either::Left)
     }
 }
 
@@ -192,7 +200,7 @@ fn head_bytes(request: &Request<Incoming>) -> usize {
     request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + headers.sum::<usize>()
 }
 
-fn closing(mut response: Response<Whole>) -> Response<Whole> {
+fn closing<B>(mut response: Response<B>) -> Response<B> {
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }

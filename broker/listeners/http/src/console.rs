@@ -1,5 +1,6 @@
 //! Serves the console: runs each request on the console's thread, through the guards and the login, to its page.
 
+mod download;
 mod guards;
 mod headers;
 mod login;
@@ -22,6 +23,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
+pub(crate) use self::download::Chunks;
 use self::headers::redirect;
 use self::sessions::Sessions;
 use crate::connections::Activity;

@@ -30,6 +30,9 @@ pub const CONSOLE_REQUESTS_MAX: usize = 32;
 /// The time for a request to the console. It is below [`HTTP_STEP_MS`], so that the browser gets an error page.
 pub const CONSOLE_REQUEST_MS: u64 = 25_000;
 
+/// A long download is sent in chunks of this size. The client has [`HTTP_STEP_MS`] to read each.
+pub const DOWNLOAD_CHUNK_BYTES: usize = 64 * 1024;
+
 /// The login form, which anybody may send. It contains the URL of a page, encoded twice.
 pub const LOGIN_FORM_BYTES_MAX: usize = 256 * 1024;
 

@@ -5,14 +5,14 @@ use caudal_proto::batch::Record;
 use maud::{Markup, html};
 
 use super::decoded::{origin, shown};
-use super::history;
+use super::{download, history};
 use crate::call::Call;
 use crate::limits::{HIGHLIGHT_BYTES, PREVIEW_BYTES};
 use crate::scan::decode::Decoded;
 use crate::scan::filter::Filter;
 use crate::scan::{Found, Query};
 use crate::url::Url;
-use crate::view::key::key_line;
+use crate::view::key::{key_line, key_width};
 use crate::view::text::{count, time};
 use crate::view::value::{Value, headers, null};
 use crate::view::widgets::{Tone, badge, copy_button};
@@ -61,8 +61,9 @@ impl<'a> Rows<'a> {
             @for (at, ((partition, record), [key, value])) in self.records.iter().zip(self.decoded).enumerate() {
                 @let permalink = call.options.record_url(&call.topic, "/record", *partition, record.offset);
                 @let permalink = permalink.keeping(&call.parameters, &["uncommitted"]);
-                @let key_line = self.line(shown(key, record.key.as_deref()), true);
-                tr {
+                @let shown_key = shown(key, record.key.as_deref());
+                @let key_line = self.line(shown_key, true);
+                tr data-place=(download::place(*partition, record.offset)) data-key-width=[shown_key.and_then(key_width)] {
                     td.time { (time(record.timestamp)) }
                     td.number.partition { (partition) }
                     td.number.offset { a href=(permalink) { (count(record.offset)) } }

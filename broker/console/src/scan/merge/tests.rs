@@ -151,3 +151,19 @@ fn a_partition_that_fails_keeps_its_position_and_does_not_stop_the_others() {
         [(0..5, Some("no leader")), (5..5, None), (0..5, Some("the leader returned nothing at offset 0"))]
     );
 }
+
+#[test]
+fn offsets_that_are_deleted_during_a_scan_are_passed_over() {
+    let log = [partition(0, &[(3, 2, 10)])];
+    let error = v1::PartitionError { reason: v1::Reason::OffsetOutOfRange.into(), ..Default::default() };
+    let deleted = [v1::FetchResult { error: Some(error), log_start: 3, ..Default::default() }];
+    for backwards in [false, true] {
+        let plan = Plan { backwards, filter: None, limit: 50 };
+        let mut merge = Merge::new(whole(&log), plan, budget(1 << 20, false));
+        merge.next_fetch();
+        merge.accept(&deleted);
+
+        run(&log, &mut merge);
+        assert_eq!((merge.records.len(), merge.lanes[0].error.as_deref()), (2, None));
+    }
+}
