@@ -79,6 +79,8 @@ def test_a_schema_is_registered_compared_and_used_by_the_produce_form(tab, site,
     tab.follow("Compare")
     expect(tab.main.get_by_role("region", name="Version 2")).to_contain_text("count")
     expect(tab.main.get_by_role("region", name="Version 1")).not_to_contain_text("count")
+    expect(tab.main.get_by_role("insertion")).to_have_text(["{", '"name": "count",', '"type": "int",', '"default": 1', "}"])
+    expect(tab.main.get_by_role("deletion")).to_have_count(0)
 
     tab.open(f"topics/{topic}/produce")
     tab.fill({"Value": '{"id": 7}'})

@@ -89,6 +89,12 @@ impl Client {
         self.with("content-type", "application/x-www-form-urlencoded").send("POST", path, &encode(fields))
     }
 
+    /// Loads a form that needs no preview, and applies it with its hidden fields and these.
+    pub fn apply(&self, path: &str, fields: &[(&str, &str)]) -> Response {
+        let form = self.get(path);
+        self.post(path, &[&form.hidden_fields()[..], fields, &[("step", "apply")]].concat())
+    }
+
     pub fn log_in(&self, user: &str, password: &str) -> Response {
         self.post("/ui/login", &[("user", user), ("password", password), ("next", "/ui/topics?page=1")])
     }

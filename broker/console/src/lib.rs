@@ -56,8 +56,13 @@ pub enum Visitor {
     Open,
     /// The broker accepts logins, but does not require them.
     Anonymous,
-    /// An authenticated user. Without a session, the credential is a certificate or a header, which no logout can end.
-    User { name: String, has_session: bool },
+    /// An authenticated user.
+    User {
+        /// The name of the user.
+        name: String,
+        /// Otherwise the credential is a certificate or a header, which no logout can end.
+        has_session: bool,
+    },
 }
 
 /// The console of one broker.

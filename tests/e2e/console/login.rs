@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use caudal_harness::{Broker, Fixture, wait};
 use caudal_net::authority::Role;
-use caudal_tests::console::{Client, LOGIN_FORM, PASSWORD, create_user};
+use caudal_tests::console::{Client, LOGIN_FORM, PASSWORD, Response, create_user};
 
 /// One broker with the topic `orders` and the administrator `ann`.
 fn secured() -> Broker {
@@ -20,7 +20,9 @@ fn a_password_opens_a_session_and_logout_ends_it() {
     anonymous.get("/ui/topics?page=1").assert(401, "value=\"/ui/topics?page=1\"");
     let [wrong, unknown] = ["ann", "nobody"].map(|user| anonymous.log_in(user, "wrong"));
     wrong.assert(401, "wrong user name or password");
-    assert_eq!((&wrong.body, wrong.cookie()), (&unknown.body, ""));
+    let blank =
+        |page: &Response, user: &str| page.body.replace(&format!("name=\"user\" value=\"{user}\""), "");
+    assert_eq!((blank(&wrong, "ann"), wrong.cookie()), (blank(&unknown, "nobody"), ""));
 
     let login = wait::until("logins are accepted again", || {
         wait::that(anonymous.log_in("ann", PASSWORD), |login| login.status != 429)
@@ -57,6 +59,34 @@ fn a_session_ends_when_its_password_changes_or_its_user_is_deleted() {
         .post("/ui/create-topic", &[("name", "planted"), ("step", "apply")])
         .assert(401, "the user was deleted");
     assert!(!broker.ok("topic list").contains("planted"));
+}
+
+#[test]
+fn a_wrong_password_keeps_the_user_name_as_text_but_not_the_password() {
+    let page = Client::anonymous(&secured()).log_in("<ann\">", "planted");
+    page.assert(401, "name=\"user\" value=\"&lt;ann&quot;&gt;\"");
+    assert!(!page.body.contains("planted"), "{page:?}");
+}
+
+#[test]
+fn a_form_that_is_sent_after_its_session_expired_changes_nothing_and_is_shown_again() {
+    let broker = secured();
+    let session = Client::session(&broker, "ann");
+    broker.input("another password").ok("user password ann --password-stdin --keep-old 1s");
+
+    // The first rejection ends the session, so the form itself must wait for it.
+    let path = "/ui/topics/orders/delete";
+    let rejected = wait::until("the session expires", || {
+        wait::that(session.post(path, &[("step", "preview")]), |page| page.status == 401)
+    });
+    rejected.assert(401, "has expired. Nothing was changed.");
+    session.post(path, &[("step", "apply"), ("confirm", "orders")]).assert(401, "Your session has expired");
+
+    let credentials = [("user", "ann"), ("password", "another password")];
+    let login = session.post("/ui/login", &[&rejected.hidden_fields()[..], &credentials].concat());
+    assert_eq!(login.header("location"), path);
+    session.with("cookie", login.cookie()).get(path).assert(200, "to confirm");
+    assert!(broker.ok("topic list").contains("orders"));
 }
 
 #[test]

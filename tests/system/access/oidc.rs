@@ -1,5 +1,6 @@
 //! A broker fetches the keys of an OpenID provider, which is a mock on loopback.
 
+mod console;
 mod outage;
 mod rejections;
 

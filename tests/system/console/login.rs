@@ -1,6 +1,6 @@
 //! Sessions of the console on a cluster.
 
-use caudal_harness::{Fixture, wait};
+use caudal_harness::{Cluster, Fixture, wait};
 use caudal_tests::console::{Client, LOGIN_FORM, PASSWORD, create_user};
 
 #[test]
@@ -32,4 +32,50 @@ fn each_broker_has_its_own_sessions_and_changes_are_audited_under_the_user() {
     for event in trail.lines().filter(|line| line.contains("planted-")) {
         assert!(event.contains("\"user\":\"ann\"") && event.contains("\"listener\":\"http\""), "{event}");
     }
+}
+
+#[test]
+fn a_logout_or_a_restart_ends_one_brokers_session_and_a_new_password_ends_all() {
+    let mut cluster = Fixture::new().secured().topic("orders -r 3").cluster(3);
+    cluster.input("planted\n").ok("produce orders");
+    create_user(&cluster, "ann");
+    cluster.ok("access allow ann read orders");
+
+    // A browser sends the cookies of all brokers on a host to each of them.
+    let log_in_everywhere = |cluster: &Cluster| {
+        let cookies = [0, 1, 2].map(|broker| {
+            let log_in = || Client::anonymous(&cluster.brokers[broker]).log_in("ann", PASSWORD);
+            let login =
+                wait::until("the login succeeds", || wait::that(log_in(), |login| login.status == 303));
+            login.cookie().to_owned()
+        });
+        cookies.join("; ")
+    };
+    let browser = |cluster: &Cluster, broker: usize, cookies: &str| {
+        Client::anonymous(&cluster.brokers[broker]).with("cookie", cookies)
+    };
+    let expect = |cluster: &Cluster, cookies: &str, expected: [(u16, &str); 3]| {
+        for (broker, (status, text)) in expected.into_iter().enumerate() {
+            wait::until(&format!("broker {broker} shows {text:?}"), || {
+                let page = browser(cluster, broker, cookies).get("/ui/topics/orders");
+                wait::that(page, |page| page.status == status && page.body.contains(text))
+            });
+        }
+    };
+    let records = (200, "planted");
+    let expired = (401, "Your session has expired");
+
+    let cookies = log_in_everywhere(&cluster);
+    expect(&cluster, &cookies, [records; 3]);
+
+    browser(&cluster, 0, &cookies).post("/ui/logout", &[]);
+    assert!(cluster.brokers[1].stop().unwrap().success());
+    cluster.brokers[1].restart().unwrap();
+    expect(&cluster, &cookies, [expired, expired, records]);
+
+    let cookies = log_in_everywhere(&cluster);
+    wait::until("the password is changed", || {
+        Ok(cluster.input("another password").run("user password ann --password-stdin").success()?)
+    });
+    expect(&cluster, &cookies, [(401, "the password was changed"); 3]);
 }
