@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.console.sites import Site
+from tests.testbed import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -50,10 +51,14 @@ def test_a_page_says_so_while_its_broker_is_silent_or_unreachable(timed_tab):
     tab = timed_tab
     tab.open("topics")
     held = []
-    tab.page.route("**/*wait=1", lambda route: held.append(route))
 
-    with tab.page.expect_request("**/*wait=1"):
-        tab.page.clock.fast_forward(16_000)
+    def hold(route):
+        held.append(route)
+
+    tab.page.route("**/*wait=1", hold)
+    tab.page.clock.fast_forward(16_000)
+    # Playwright calls the handler only during one of its own calls.
+    wait_until("the page asks for an update", lambda: tab.page.title() and held)
     expect(notice(tab)).to_contain_text("Waiting for the broker")
 
     held[0].abort()
