@@ -28,6 +28,7 @@ def test_the_count_and_the_download_follow_the_tail(tab, site, topic):
     toggle(tab)
     site.produce(topic, ["a", "b"])
     expect(tab.page.locator("#results .status b")).to_have_text("2 records.")
+    expect(tab.page.locator(".figures dd").first).to_have_text("2")
 
     toggle(tab)
     site.produce(topic, ["c"])

@@ -101,6 +101,15 @@ def test_a_highlighted_match_is_visible(tab, site, topic):
         tab.page.set_viewport_size({"width": width, "height": 700})
         assert [mark.evaluate(is_visible) for mark in marks.all()] == [True] * 3, width
 
+    is_space_kept = """mark => {
+        const [text, space] = [mark.previousSibling.firstChild.lastChild, document.createRange()];
+        space.setStart(text, text.length - 1);
+        space.setEnd(text, text.length);
+        const { width, right } = space.getBoundingClientRect();
+        return width > 0 && Math.abs(right - mark.getBoundingClientRect().left) < 1;
+    }"""
+    assert marks.last.evaluate(is_space_kept)
+
 
 def test_the_label_of_a_format_is_not_cut_off(tab, site, topic):
     site.must("schema", "register", f"{topic}-value", "-", stdin=b'"string"')

@@ -5,11 +5,15 @@
 const POLL_MS = 1000;
 /** A tail is not called live while a poll takes longer than this. */
 const POLL_LATE_MS = 2000;
+/** The pause between updates of the topic's figures, which cost a request to every broker. */
+const FIGURES_MS = 5000;
 /** Rows that a live tail keeps. The broker accepts as many in the address of a download. */
 const TAIL_ROWS = 500;
 
 /** `run` counts the starts and stops, so that an earlier run ends. */
 const tail = { run: 0, received: 0, skipped: 0 };
+
+const figures = { areOld: false, areLoading: false };
 
 /** For the rows of each poll, the links to the records before them. @type {WeakMap<Element, HTMLElement | null>} */
 const olderLinks = new WeakMap();
@@ -49,6 +53,23 @@ function describeRows(noun) {
   for (const link of all("#results .status a")) link.hidden = link.id === "download" && places.length === 0;
 }
 
+/** Updates the topic's number of records and its size above the list. @param {string} page */
+async function updateFigures(page) {
+  figures.areOld = true;
+  if (figures.areLoading) return;
+
+  figures.areLoading = true;
+  while (figures.areOld) {
+    figures.areOld = false;
+    // The tail's status reports a broker that fails.
+    const loaded = await load(new URL(page, location.href)).catch(() => null);
+    const fresh = loaded && one(".figures", loaded);
+    if (fresh) one(".figures")?.replaceWith(fresh);
+    await sleep(FIGURES_MS);
+  }
+  figures.areLoading = false;
+}
+
 /** Shows the response to a poll, and returns the state of the tail. @param {Document} poll @param {HTMLElement} button */
 function showPoll(poll, button) {
   const table = one("table", poll);
@@ -64,6 +85,7 @@ function showPoll(poll, button) {
     one(".records thead")?.after(body);
     dropOldRows();
     describeRows(button.dataset.noun ?? "record");
+    void updateFigures(button.dataset.figures ?? "");
   }
 
   const failed = Number(table.dataset.failed);

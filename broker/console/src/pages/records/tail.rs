@@ -10,11 +10,12 @@ use crate::reply::{Outcome, Reply};
 use crate::scan::{Coverage, Found, Origin, Query};
 use crate::view::text::plural;
 
-/// Starts after the newest records of a page.
+/// Starts after the newest records of a page. The topic's figures come from an empty key history, which reads no records.
 pub(super) fn button(call: &Call, found: &Found, query: &Query) -> Markup {
     html! {
         button.small.scripted type="button" aria-pressed="false" data-tail=(selection::url(call, "/tail"))
-            data-cursor=(found.next_poll()) data-noun=(coverage::noun(query)) {
+            data-cursor=(found.next_poll()) data-noun=(coverage::noun(query))
+            data-figures=(call.options.topic_url(&call.topic, "/key")) {
             span.dot {} "Live tail"
         }
     }
