@@ -163,6 +163,7 @@ fn errors_of_the_queue_form_name_its_fields() {
     for (field, error) in [
         (("attempts", "4000000000"), "Attempts 4000000000: expected a number"),
         (("dead_letter_topic", "t"), "Dead letter topic t: the queue reads this topic"),
+        (("name", "a\u{1}b"), "Invalid queue name"),
         (("topic", "compacted"), "Topic: "),
     ] {
         preview(&broker, "/ui/create-queue", &[field, ("name", "q"), ("topic", "t")]).assert(400, error);

@@ -113,6 +113,11 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
 
 /// Rewrites the broker's `setting=value: why` and `field: why` with the label of the form's field.
 fn with_label(failure: Failure) -> Failure {
+    // Queues share their names, and so this error, with groups.
+    if failure.message.starts_with("invalid group name") {
+        return Failure { message: failure.message.replace("group name", "queue name"), ..failure };
+    }
+
     let labeled = LABELS.iter().find_map(|(name, label)| {
         let rest = failure.message.strip_prefix(name)?;
         match rest.strip_prefix('=') {
