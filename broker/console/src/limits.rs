@@ -56,7 +56,7 @@ pub(crate) const SCAN_MS: u64 = 2000;
 /// into the time of a request.
 pub(crate) const REDRIVE_MS: u64 = 8000;
 
-/// The requests that a confirmed trim or reset has in flight. Each partition may need its own.
+/// The requests that a confirmed trim has in flight. Each partition may need its own.
 pub(crate) const PARTITIONS_AT_ONCE: usize = 256;
 
 /// The time for one poll of the live tail, which must keep up with one poll per second.

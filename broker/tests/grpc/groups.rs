@@ -155,6 +155,36 @@ async fn a_seek_is_planned_and_then_done() {
 }
 
 #[tokio::test]
+async fn a_plan_is_committed_as_it_was_made_or_not_at_all() {
+    use v1::seek_group_request::To;
+    let folder = tempfile::tempdir().unwrap();
+    let running = Broker::start(folder.path());
+    let mut clients = running.clients().await;
+    clients.create("t", 2, &[]).await;
+    clients.produce("t", batch(&[b"x"], Codec::None)).await.unwrap();
+    let mut client = groups(&running).await;
+    commit(&mut client, vec![to_commit(0, 0), to_commit(1, 0)]).await;
+    let request = |to, validate_only| v1::SeekGroupRequest {
+        group_id: "g".to_owned(),
+        to: Some(to),
+        validate_only,
+        ..Default::default()
+    };
+
+    let end = To::Anchor(v1::SeekAnchor::End.into());
+    let plan = client.seek_group(request(end, true)).await.unwrap().into_inner();
+    clients.produce("t", batch(&[b"later"], Codec::None)).await.unwrap();
+
+    let mut wrong = plan.clone();
+    wrong.partitions[1].partition = 2;
+    client.seek_group(request(To::Plan(wrong), false)).await.unwrap_err();
+    assert_eq!(committed(&mut client).await[0].1, 0);
+
+    client.seek_group(request(To::Plan(plan), false)).await.unwrap();
+    assert_eq!(committed(&mut client).await[0].1, 1);
+}
+
+#[tokio::test]
 async fn groups_and_offsets_are_listed_and_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let running = Broker::start(folder.path());

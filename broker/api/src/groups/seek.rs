@@ -39,6 +39,7 @@ impl RequestContext {
         let before = committed(self, &group).await?;
         let other = match to {
             To::Group(other) => Some(of_other(self, other).await?),
+            To::Plan(plan) => Some(of_plan(self, plan)?),
             _ => None,
         };
         let chosen = choose(self, &asked, &before, other.as_ref())?;
@@ -82,6 +83,22 @@ async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Fa
         Some((PartitionId { topic, partition: one.partition }, one.offset))
     });
     Ok(known.collect())
+}
+
+/// The offsets of an earlier dry run. Its partitions are checked like those that a request names.
+fn of_plan(context: &RequestContext, plan: &v1::SeekGroupResponse) -> Result<Committed, Refusal> {
+    check_count("plan", plan.partitions.len(), GROUP_OFFSETS_PER_REQUEST_MAX)?;
+
+    let mut offsets = Committed::new();
+    for one in &plan.partitions {
+        let named = v1::TopicPartitions {
+            topic_id: one.topic_id.clone(),
+            topic: one.topic.clone(),
+            partitions: vec![one.partition],
+        };
+        offsets.extend(requests::partitions(context, &[named])?.into_iter().map(|id| (id, one.after)));
+    }
+    Ok(offsets)
 }
 
 /// The partitions that the request is about.
@@ -138,7 +155,7 @@ fn wanted(to: &To, before: Option<i64>, other: Option<&i64>, found: &v1::ListOff
         To::Anchor(anchor) if *anchor == i32::from(v1::SeekAnchor::Start) => found.log_start,
         To::Offset(offset) => *offset,
         To::Shift(records) => before.unwrap_or(0).saturating_add(*records),
-        To::Group(_) => other.copied().unwrap_or(found.high_watermark),
+        To::Group(_) | To::Plan(_) => other.copied().unwrap_or(found.high_watermark),
         To::TimestampMs(_) if found.offset >= 0 => found.offset,
         // No record is that new: everything counts as handled.
         To::Anchor(_) | To::TimestampMs(_) => found.high_watermark,

@@ -91,15 +91,12 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
         ..Default::default()
     };
     let v1::RegisterSchemaResponse { id, version, created } = call.context.register_schema(request).await?;
-    let status = if created { "Registered the schema" } else { "The schema was already registered" };
-    Ok(Effect {
+    let place = format!("version {version} of {subject}, with id {id}");
+    let effect = Effect {
         next: vec![("Open schema", subject_url(call, subject).with("version", version))],
-        ..Effect::new(
-            String::new(),
-            format!("{status} as version {version} of {subject}, with id {id}."),
-            command,
-        )
-    })
+        ..Effect::new(String::new(), format!("Registered the schema as {place}."), command)
+    };
+    Ok(effect.unless(!created, &format!("the schema was already registered as {place}")))
 }
 
 /// The version is required, because the latest one could change after the preview.

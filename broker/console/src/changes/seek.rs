@@ -1,6 +1,6 @@
 //! Resets the committed offsets of a group.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use caudal_broker_api::access::Operation;
 use caudal_broker_api::errors::shown;
@@ -8,18 +8,14 @@ use caudal_display::time::show_time;
 use caudal_proto::checksum;
 use caudal_proto::v1;
 use caudal_proto::v1::seek_group_request::To;
-use futures_util::{StreamExt, stream};
 use maud::{Markup, html};
 
 use super::{Change, Command, Effect, Offsets, TIME_HINT, partition_table};
 use crate::call::Call;
-use crate::limits::PARTITIONS_AT_ONCE;
 use crate::reply::{Failure, Outcome};
 use crate::view::table::{numeric, text};
 use crate::view::text::{count, known, plural};
 use crate::view::widgets::{Tone, notice};
-
-const START: To = To::Anchor(v1::SeekAnchor::Start as i32);
 
 const POSITIONS: [(&str, &str); 6] = [
     ("start", "The oldest record"),
@@ -65,7 +61,7 @@ pub(crate) async fn handle(call: &Call) -> Outcome {
 fn position(call: &Call) -> Result<(To, Command), Failure> {
     let (parameters, command) = (&call.parameters, Command::new("group seek"));
     Ok(match parameters.text("to") {
-        "start" => (START, command.option("--to", "start")),
+        "start" => (To::Anchor(v1::SeekAnchor::Start.into()), command.option("--to", "start")),
         "end" => (To::Anchor(v1::SeekAnchor::End.into()), command.option("--to", "end")),
         "time" => {
             let ms = parameters.time("time", call.now_ms())?;
@@ -95,7 +91,7 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
     let id = call.parameters.text("id");
     let (to, command) = position(call)?;
     let (scope, topics) = scope(call, &to).await?;
-    let mut partitions = seek(call, to.clone(), topics.clone(), true).await?;
+    let mut partitions = seek(call, to.clone(), topics, true).await?;
 
     // The basis includes the committed offsets, so a shift that is submitted twice is applied once.
     let committed: Vec<u8> = partitions.iter().flat_map(|it| it.before.unwrap_or(-1).to_be_bytes()).collect();
@@ -107,11 +103,7 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
 
     if !validate_only {
         offsets.check(&call.parameters)?;
-        partitions = match to {
-            // New records do not move these positions, so one atomic request will do.
-            To::Shift(..=0) | START => seek(call, to, topics, false).await?,
-            _ => seek_each(call, &partitions).await?,
-        };
+        partitions = seek(call, To::Plan(v1::SeekGroupResponse { partitions }), Vec::new(), false).await?;
     }
 
     let what = format!("the offsets of group {id} in {}", plural(partitions.len(), "partition"));
@@ -175,39 +167,6 @@ async fn seek(
     let group_id = call.parameters.text("id").to_owned();
     let request = v1::SeekGroupRequest { group_id, to: Some(to), topics, validate_only };
     Ok(call.groups(Operation::Read).seek_group(request).await?.partitions)
-}
-
-/// Moves each partition to its planned offset. A request names only one offset; a plain commit would not be audited.
-async fn seek_each(
-    call: &Call,
-    planned: &[v1::SoughtPartition],
-) -> Result<Vec<v1::SoughtPartition>, Failure> {
-    let mut by_offset: BTreeMap<i64, Vec<v1::TopicPartitions>> = BTreeMap::new();
-    for one in planned {
-        by_offset.entry(one.after).or_default().push(v1::TopicPartitions {
-            topic_id: one.topic_id.clone(),
-            topic: one.topic.clone(),
-            partitions: vec![one.partition],
-        });
-    }
-
-    let seeks = by_offset.into_iter().map(|(offset, topics)| seek(call, To::Offset(offset), topics, false));
-    let seeks: Vec<_> = seeks.collect();
-    let results: Vec<_> = stream::iter(seeks).buffered(PARTITIONS_AT_ONCE).collect().await;
-
-    let mut moved: Vec<_> = results.iter().flatten().flatten().cloned().collect();
-    moved.sort_by(|one, other| (&one.topic_id, one.partition).cmp(&(&other.topic_id, other.partition)));
-    match results.into_iter().find_map(Result::err) {
-        None => Ok(moved),
-        Some(failure) if moved.is_empty() => Err(failure),
-        Some(Failure { status, message }) => {
-            let part = format!("{} of {}", count(moved.len()), plural(planned.len(), "partition"));
-            Err(Failure::new(
-                status,
-                format!("the reset covered only {part}, so preview it again: {message}"),
-            ))
-        }
-    }
 }
 
 /// Limits the new offsets to those of the submitted preview, unless the partitions or the checksum `state` have changed.
