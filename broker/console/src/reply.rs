@@ -161,7 +161,10 @@ impl From<Refusal> for Failure {
 impl From<Failed> for Failure {
     fn from(failed: Failed) -> Failure {
         match &failed {
-            Failed::Partition(_, text) => Failure { message: text.clone(), ..failed.error().into() },
+            Failed::Partition(_, subject) => {
+                let cause = Failure::from(failed.error());
+                Failure { message: format!("{subject}: {}", cause.message), ..cause }
+            }
             Failed::Here(_) | Failed::There(_) => failed.error().into(),
         }
     }

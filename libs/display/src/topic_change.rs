@@ -18,12 +18,16 @@ const HORIZON_MS: i64 = 3_600_000;
 /// A limit of -1.
 const UNLIMITED: u64 = u64::MAX;
 
-/// The size of a loss that cannot be counted. A user who confirms it has accepted any number.
+/// The size of a loss that cannot be counted.
 pub const UNCOUNTED: u64 = u64::MAX;
 
 /// Whether a loss is larger than the confirmed estimate. It may grow by a tenth, or no change of a busy topic could be confirmed.
 pub fn exceeds_estimate(records: u64, confirmed: u64) -> bool {
-    records > confirmed.saturating_add(confirmed / 10)
+    match confirmed {
+        // A loss that has become countable is shown before it happens.
+        UNCOUNTED => ![0, UNCOUNTED].contains(&records),
+        _ => records > confirmed.saturating_add(confirmed / 10),
+    }
 }
 
 /// The settings that decide which records a topic accepts and keeps.

@@ -169,3 +169,19 @@ fn errors_of_the_queue_form_name_its_fields() {
         preview(&broker, "/ui/create-queue", &[field, ("name", "q"), ("topic", "t")]).assert(400, error);
     }
 }
+
+#[test]
+fn a_queue_that_the_preview_did_not_show_loses_no_jobs() {
+    let retention = [("key", "retention.ms"), ("value", "6m")];
+    for (path, fields) in [(ALTER, &retention[..]), ("/ui/topics/t/delete", &[])] {
+        let broker = Fixture::new().topic("t").broker();
+        produce(&broker, &[50]);
+        let shown = preview(&broker, path, fields);
+
+        broker.ok("queue create late --topic t");
+        let again = confirm(&broker, path, &shown, "t");
+        again.assert(409, OUT_OF_DATE);
+        assert!(again.body.contains("late"), "{}", again.body);
+        assert_eq!(confirm(&broker, path, &again, "t").status, 200);
+    }
+}

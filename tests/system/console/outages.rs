@@ -29,6 +29,9 @@ fn what_a_dead_broker_knows_is_unknown_and_not_zero() {
         wait::contains(Vec::from_iter(described.stdout.split_whitespace()).join(" "), "lag unknown")
     });
 
+    let reset = console.post("/ui/group/seek?id=behind", &[("to", "end"), ("step", "preview")]);
+    assert!(reset.body.contains("sole:0: "), "the error has a cause: {}", reset.body);
+
     // The broker has one name and one address.
     let problem = format!("Broker {} {} is not responding", lost.node(), lost.address());
     let page = wait_for_words(&console, "/", &[&problem, "behind unknown unknown"]);

@@ -185,8 +185,7 @@ struct Calls {
 }
 
 fn failed(error: v1::PartitionError) -> Failed {
-    let message = error.message.clone();
-    Failed::Partition(Box::new(error), message)
+    Failed::Partition(Box::new(error), "dead letters".to_owned())
 }
 
 fn by_id(topic: &Topic) -> Option<v1::TopicRef> {

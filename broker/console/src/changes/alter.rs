@@ -64,21 +64,17 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
         (None, Some(weaker)) => format!("This changes {key}. As a result, {weaker}."),
         (None, None) => format!("This changes {key}, with immediate effect."),
     };
-    let readers = if loss.is_some() {
-        losses::readers(call).await
-    } else {
-        html! {}
-    };
+    let readers = if loss.is_some() { losses::readers(call).await } else { losses::Readers::default() };
     let current: Vec<&str> = altered.changes.iter().map(|change| change.before.as_str()).collect();
     let effect = Effect {
         estimate: loss.as_ref().map(|loss| format!("{}.", loss.text)).unwrap_or_default(),
         at_stake: loss.as_ref().map_or(0, |loss| loss.records),
         details: html! {
             @if !altered.changes.is_empty() { div.card { (table("Changes", [text("Setting"), text("Before"), text("After")], rows)) } }
-            (readers)
+            (readers.table)
         },
         confirm: (loss.is_some() || weaker.is_some()).then(|| call.topic.clone()),
-        pinned: vec![target.pin.clone(), ("current", current.join(" "))],
+        pinned: vec![target.pin.clone(), ("current", current.join(" ")), readers.pin()],
         next: vec![("Back to settings", call.options.topic_url(&call.topic, "/settings"))],
         ..Effect::new(will, format!("Changed {key} of topic {}.", call.topic), command.on(&call.topic))
     };

@@ -22,10 +22,12 @@ pub(crate) async fn topic(call: &Call) -> Outcome {
         let deleted = only(target.context.delete_topics(request).await?.results)?;
         Failure::check(deleted.error)?;
         let will = format!("This permanently deletes topic {name} and all its records.");
+        let mut pinned = vec![target.pin.clone()];
         let (at_stake, details) = if validate_only {
             let (records, contents) = contents(call, deleted.partitions).await?;
             let readers = losses::readers(call).await;
-            (records, html! { (contents) (readers) })
+            pinned.push(readers.pin());
+            (records, html! { (contents) (readers.table) })
         } else {
             (0, outdated_brokers(call).await)
         };
@@ -33,7 +35,7 @@ pub(crate) async fn topic(call: &Call) -> Outcome {
             at_stake,
             details,
             confirm: Some(name.clone()),
-            pinned: vec![target.pin.clone()],
+            pinned,
             next: vec![("Back to topics", call.options.url("/topics"))],
             ..Effect::new(will, format!("Deleted topic {name}."), Command::new("topic delete").on(name))
         })

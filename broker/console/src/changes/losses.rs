@@ -1,10 +1,13 @@
 //! What a change of a topic destroys, and which groups and queues read the topic.
 
+use std::collections::BTreeSet;
+
 use caudal_broker_api::topics::{Topic, topic_ref};
 use caudal_display::topic_change::{
     AgeSearch, Contents, Loss, PartitionContents, SettingsChange, moved_keys,
 };
 use caudal_display::total::Total;
+use caudal_proto::checksum::crc32c;
 use caudal_proto::delay::FORWARD_TO;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -97,7 +100,21 @@ async fn search_by_age(call: &Call, topic: &Topic, mut search: AgeSearch<'_>) ->
 }
 
 /// The groups and queues that read the topic of the request, as far as the user may describe them.
-pub(super) async fn readers(call: &Call) -> Markup {
+#[derive(Default)]
+pub(super) struct Readers {
+    pub table: Markup,
+    queues: BTreeSet<String>,
+}
+
+impl Readers {
+    /// Binds a confirmation to the queues that were shown, because another one would lose its jobs unseen.
+    pub(super) fn pin(&self) -> (&'static str, String) {
+        let names = Vec::from_iter(self.queues.iter().map(String::as_str)).join("\n");
+        ("queues", crc32c(names.as_bytes()).to_string())
+    }
+}
+
+pub(super) async fn readers(call: &Call) -> Readers {
     let request = v1::GetStatisticsRequest { topic: call.topic.clone(), lags: true, ..Default::default() };
     let groups = call.context.statistics(request);
     let queues = call.queues();
@@ -108,6 +125,7 @@ pub(super) async fn readers(call: &Call) -> Markup {
     let is_complete = groups.as_ref().is_some_and(|groups| groups.missing.is_empty())
         && queues.as_ref().is_some_and(|queues| queues.errors.is_empty());
 
+    let mut names = BTreeSet::new();
     let mut rows = Vec::new();
     for group in groups.iter().flat_map(|groups| &groups.lags) {
         let lag = Total::exact(group.lag_records).partial_if(group.is_partial);
@@ -116,12 +134,14 @@ pub(super) async fn readers(call: &Call) -> Markup {
     for described in queues.iter().flat_map(|queues| &queues.queues) {
         let Some(queue) = &described.queue else { continue };
         if queue.topics.iter().any(|source| source.topic == call.topic && !source.deleted) {
+            names.insert(queue.name.clone());
             rows.push([visible(&queue.name), html! { "Queue" }, bounded(described.lag.into(), count)]);
         }
         for (key, kind) in
             [(DEAD_LETTER_TOPIC, "Queue with dead letters here"), (FORWARD_TO, "Queue that forwards here")]
         {
             if queue.settings.get(key) == Some(&call.topic) {
+                names.insert(queue.name.clone());
                 rows.push([visible(&queue.name), html! { (kind) }, html! {}]);
             }
         }
@@ -129,7 +149,7 @@ pub(super) async fn readers(call: &Call) -> Markup {
 
     let more = rows.len().saturating_sub(ROWS_PER_PAGE);
     rows.truncate(ROWS_PER_PAGE);
-    html! {
+    let table = html! {
         @if !rows.is_empty() || !is_complete {
             div.card {
                 (table("Readers", [text("Reader"), text("Kind"), numeric("Lag")], rows))
@@ -137,5 +157,6 @@ pub(super) async fn readers(call: &Call) -> Markup {
                 @if !is_complete { p.blank { "This list may be incomplete, because a broker has not responded." } }
             }
         }
-    }
+    };
+    Readers { table, queues: names }
 }

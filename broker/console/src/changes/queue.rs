@@ -87,12 +87,16 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
     let is_to_end = option == "end";
     let waiting = waiting_jobs(call, name).await;
     let mut at_stake = if is_to_end { waiting } else { 0 };
+    let mut estimate = String::new();
     let mut partitions;
     if queue.annotations.contains_key(DELAYS_ANNOTATION) {
         // Offsets would not move its timer, so only the number of skipped records binds the confirmation.
         partitions = move_to(call, name, to, validate_only).await?;
         let skipped = partitions.iter().filter_map(|one| u64::try_from(one.after - one.before?).ok());
         at_stake = at_stake.saturating_add(skipped.sum());
+        estimate.extend(
+            is_to_end.then_some("Jobs that arrive before you confirm are skipped too, up to a tenth more."),
+        );
     } else {
         partitions = move_to(call, name, to, true).await?;
         let offsets = as_previewed(call, &mut partitions, 0);
@@ -111,6 +115,7 @@ async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result
     let columns = [text("Partition"), numeric("First unfinished"), numeric("New offset"), numeric("Change")];
     let command = Command::new("queue seek").option("--to", option).flag("--execute").on(name);
     Ok(Effect {
+        estimate,
         at_stake,
         details: html! { (waiting_warning(waiting, is_to_end)) (partition_table(columns, partitions.iter().map(row))) },
         confirm: Some(name.clone()),

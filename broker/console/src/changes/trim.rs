@@ -71,7 +71,7 @@ async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect
         details: html! {
             @if let Some(warning) = warning.filter(|_| validate_only) { (message(Tone::Warning, &warning)) }
             (partition_table(columns, results.iter().map(row)))
-            @if let Some(readers) = readers { (readers) }
+            @if let Some(readers) = readers { (readers.table) }
         },
         confirm: Some(call.topic.clone()),
         pinned,

@@ -135,4 +135,5 @@ fn a_search_finds_the_first_retained_offset_within_a_percent() {
 fn a_confirmed_estimate_covers_a_tenth_more() {
     assert!(!exceeds_estimate(110, 100) && !exceeds_estimate(UNCOUNTED, UNCOUNTED));
     assert!(exceeds_estimate(111, 100) && exceeds_estimate(1, 0) && exceeds_estimate(UNCOUNTED, 100));
+    assert!(exceeds_estimate(1, UNCOUNTED) && !exceeds_estimate(0, UNCOUNTED));
 }
