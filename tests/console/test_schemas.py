@@ -9,9 +9,10 @@ from tests.console.test_records import MARKUP, values
 
 def test_records_are_decoded_and_link_to_their_schema(tab, site, topic):
     subject, fields = f"{topic}-value", [{"name": "id", "type": "long"}, {"name": "note", "type": "string", "doc": MARKUP}]
+    ids = []
     for more in [], [{"name": "count", "type": "int", "default": 0}]:
         schema = {"type": "record", "name": "Order", "fields": fields + more}
-        site.must("schema", "register", subject, "-", stdin=json.dumps(schema).encode())
+        ids.append(json.loads(site.must("schema", "register", subject, "-", "--json", stdin=json.dumps(schema).encode()))["id"])
     records = [json.dumps({"id": number, "note": MARKUP}, separators=(",", ":")) for number in (41, 42)]
     site.produce(topic, ["007fffffff02"], "-f", r"%v{hex}\n")
     site.produce(topic, records, "--subject", f"{subject}@1")
@@ -23,8 +24,8 @@ def test_records_are_decoded_and_link_to_their_schema(tab, site, topic):
     expect(values(tab)).to_have_text(records[1:])
     tab.shows("searched as bytes: 1")
     tab.follow("2")
-    assert tab.download("Download the value").startswith(bytes([0, 0, 0, 0, 1, 84]))
-    tab.follow("Avro schema 1")
+    assert tab.download("Download the value").startswith(bytes([0, *ids[0].to_bytes(4, "big"), 84]))
+    tab.follow(f"Avro schema {ids[0]}")
     tab.shows(MARKUP, subject)
     tab.follow("Schemas")
     tab.follow(subject)
@@ -38,7 +39,9 @@ def test_values_without_an_id_are_decoded(tab, site, topic):
     site.must("topic", "alter", topic, "--set", f"schema.subject={subject}")
     site.produce(topic, ["0815"], "-f", r"%v{hex}\n")
     tab.open(f"topics/{topic}?q=degrees")
-    tab.reload_until('{"degrees":21}')
+    # The match is in a box of its own, which separates it from its neighbours in the rendered text.
+    tab.reload_until('":21}')
+    tab.shows('{"degrees":21}')
     tab.open("schemas?q=a/b")
     tab.follow(subject)
     tab.shows(subject, "int32 degrees = 1;")
