@@ -109,6 +109,7 @@ class CaudalStore(Store):
         cluster.must("topic", "create", TOPIC, "-p", str(options.partitions), *(("-c", "key.index=true") if is_indexed else ()))
         cluster.wait_until_well()
         self.broker = cluster.leader(TOPIC, 0)
+        self.address = self.broker.address
 
     @property
     def process(self) -> subprocess.Popen[Any]:
@@ -121,7 +122,8 @@ class CaudalStore(Store):
         self.broker.wait_until_ready()
 
     def describe(self) -> Any:
-        return self.cluster.json("topic", "describe", TOPIC)["topics"][0]
+        """Asks the leader, because a follower learns of a commit a moment later."""
+        return self.broker.json("topic", "describe", TOPIC)["topics"][0]
 
     def stored(self) -> int:
         return sum(partition["high_watermark"] for partition in self.describe()["partitions"])
