@@ -12,7 +12,7 @@ import (
 const (
 	frameData, frameHeaders, frameReset, frameSettings, framePing, frameGoAway, frameWindow = 0, 1, 3, 4, 6, 7, 8
 	flagEndStream, flagAck, flagEndHeaders                                                  = 1, 1, 4
-	windowBytes                                                                             = 1 << 30
+	windowBytes, frameBytes                                                                 = 1 << 30, 1 << 14
 )
 
 func appendFrame(buffer []byte, kind, flags byte, stream uint32, payload []byte) []byte {
@@ -20,20 +20,31 @@ func appendFrame(buffer []byte, kind, flags byte, stream uint32, payload []byte)
 	return append(binary.BigEndian.AppendUint32(buffer, stream), payload...)
 }
 
-// As in gRPC's libraries, the first call adds the headers to HPACK's table, and later calls refer to them.
-func headerBlocks(method string) (first, later []byte) {
-	headers := [][2]string{
+// As in gRPC's libraries, the first call of a method adds its headers to HPACK's table, and later calls refer to them.
+func (c *grpcClient) appendHeaders(block []byte, method string) []byte {
+	const count = 6
+	if position := slices.Index(c.methods, method); position >= 0 {
+		for number := range count {
+			block = append(block, 0x80|byte(61+count*(len(c.methods)-position)-number))
+		}
+		return block
+	}
+
+	c.methods = append(c.methods, method)
+	for _, header := range [count][2]string{
 		{":method", "POST"}, {":scheme", "http"}, {":path", "/caudal.v1." + method}, {":authority", "caudal"},
 		{"content-type", "application/grpc"}, {"te", "trailers"},
-	}
-	for number, header := range headers {
-		first = append(first, 0x40)
+	} {
+		block = append(block, 0x40)
 		for _, text := range header {
-			first = append(append(first, byte(len(text))), text...)
+			block = append(append(block, byte(len(text))), text...)
 		}
-		later = append(later, 0x80|byte(61+len(headers)-number))
 	}
-	return first, later
+	return block
+}
+
+func appendNumber(message []byte, field byte, number uint64) []byte {
+	return binary.AppendUvarint(append(message, field<<3), number)
 }
 
 func appendField(message []byte, field byte, content []byte) []byte {
@@ -60,66 +71,95 @@ func eachField(message []byte, path []uint64, visit func(number uint64, content 
 
 type grpcClient struct {
 	connection
-	// The frames to send with the next call.
+	// Those in HPACK's table.
+	methods []string
+	// That of the current call, and of the next.
+	stream, nextStream uint32
+	// The frames to send with the next message.
 	output []byte
 	// What the connection's window has lost.
-	received      uint32
-	payload, body []byte
+	received               uint32
+	payload, body, scratch []byte
 }
 
-// Reads until the call ends. It does not decode headers, so a call has failed if it has no message.
-func (c *grpcClient) receive() ([]byte, error) {
-	c.body = c.body[:0]
-	var header [9]byte
-	for {
-		if _, err := io.ReadFull(c.reader, header[:]); err != nil {
-			return nil, err
-		}
-		size, kind, flags := int(binary.BigEndian.Uint32(header[:])>>8), header[3], header[4]
-		c.payload = slices.Grow(c.payload[:0], size)[:size]
-		if _, err := io.ReadFull(c.reader, c.payload); err != nil {
-			return nil, err
-		}
-		switch {
-		case kind == frameData:
-			c.body = append(c.body, c.payload...)
-			c.received += uint32(size)
-		case kind == frameHeaders && flags&flagEndStream != 0 && len(c.body) > 0:
-			return c.body[5:], nil
-		case kind == frameHeaders && flags&flagEndStream != 0, kind == frameReset, kind == frameGoAway:
-			return nil, errors.New("a gRPC call has failed; `caudal get` may show why")
-		case kind == frameSettings && flags&flagAck == 0:
-			c.output = appendFrame(c.output, kind, flagAck, 0, nil)
-		case kind == framePing && flags&flagAck == 0:
-			c.output = appendFrame(c.output, kind, flagAck, 0, c.payload)
-		}
-	}
-}
-
-// Returns a function that calls the method. A request must fit a frame of 16 KiB. A response is valid until the next call.
-func grpcMethod(server connection, method string) func(request []byte) ([]byte, error) {
+func newGrpcClient(server connection) *grpcClient {
 	window := binary.BigEndian.AppendUint32(nil, windowBytes)
-	c := grpcClient{connection: server, output: []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")}
+	c := &grpcClient{connection: server, nextStream: 1, output: []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")}
 	// The setting is the initial window of each stream.
 	c.output = appendFrame(c.output, frameSettings, 0, 0, append([]byte{0, 4}, window...))
 	c.output = appendFrame(c.output, frameWindow, 0, 0, window)
-	headers, laterHeaders := headerBlocks(method)
-	stream := uint32(1)
+	return c
+}
 
-	return func(request []byte) ([]byte, error) {
-		if c.received > windowBytes/2 {
-			c.output = appendFrame(c.output, frameWindow, 0, 0, binary.BigEndian.AppendUint32(nil, c.received))
-			c.received = 0
-		}
-		c.body = append(binary.BigEndian.AppendUint32(append(c.body[:0], 0), uint32(len(request))), request...)
-		c.output = appendFrame(c.output, frameHeaders, flagEndHeaders, stream, headers)
-		c.output = appendFrame(c.output, frameData, flagEndStream, stream, c.body)
-		if _, err := c.Write(c.output); err != nil {
-			return nil, err
-		}
-		c.output, headers, stream = c.output[:0], laterHeaders, stream+2
-		return c.receive()
+// Reads a frame, and adds its data to `body`. It does not decode headers, so a call has failed if it ends without a message.
+func (c *grpcClient) receiveFrame() (hasEnded bool, err error) {
+	c.payload = slices.Grow(c.payload[:0], 9)[:9]
+	if _, err := io.ReadFull(c.reader, c.payload); err != nil {
+		return false, err
 	}
+	size, kind, flags := int(binary.BigEndian.Uint32(c.payload)>>8), c.payload[3], c.payload[4]
+	c.payload = slices.Grow(c.payload[:0], size)[:size]
+	if _, err := io.ReadFull(c.reader, c.payload); err != nil {
+		return false, err
+	}
+
+	switch {
+	case kind == frameData:
+		c.body = append(c.body, c.payload...)
+		c.received += uint32(size)
+	case kind == frameHeaders && flags&flagEndStream != 0 && len(c.body) > 0:
+		return true, nil
+	case kind == frameHeaders && flags&flagEndStream != 0, kind == frameReset, kind == frameGoAway:
+		return false, errors.New("a gRPC call has failed; the same operation with `caudal` may show why")
+	case kind == frameSettings && flags&flagAck == 0:
+		c.output = appendFrame(c.output, kind, flagAck, 0, nil)
+	case kind == framePing && flags&flagAck == 0:
+		c.output = appendFrame(c.output, kind, flagAck, 0, c.payload)
+	}
+	return false, nil
+}
+
+func (c *grpcClient) begin(method string) {
+	c.stream, c.nextStream, c.body = c.nextStream, c.nextStream+2, c.body[:0]
+	c.scratch = c.appendHeaders(c.scratch[:0], method)
+	c.output = appendFrame(c.output, frameHeaders, flagEndHeaders, c.stream, c.scratch)
+}
+
+// A message must fit the server's windows, which have at least 64 KiB.
+func (c *grpcClient) send(message []byte, flags byte) error {
+	if c.received > windowBytes/2 {
+		c.output = appendFrame(c.output, frameWindow, 0, 0, binary.BigEndian.AppendUint32(nil, c.received))
+		c.received = 0
+	}
+
+	c.scratch = append(binary.BigEndian.AppendUint32(append(c.scratch[:0], 0), uint32(len(message))), message...)
+	rest := c.scratch
+	for ; len(rest) > frameBytes; rest = rest[frameBytes:] {
+		c.output = appendFrame(c.output, frameData, 0, c.stream, rest[:frameBytes])
+	}
+	c.output = appendFrame(c.output, frameData, flags, c.stream, rest)
+
+	_, err := c.Write(c.output)
+	c.output = c.output[:0]
+	return err
+}
+
+// The response is valid until the next call.
+func (c *grpcClient) call(method string, request []byte) ([]byte, error) {
+	c.begin(method)
+	err := c.send(request, flagEndStream)
+	for hasEnded := false; err == nil; hasEnded, err = c.receiveFrame() {
+		if hasEnded {
+			return c.body[5:], nil
+		}
+	}
+	return nil, err
+}
+
+// Returns a function that calls the method.
+func grpcMethod(server connection, method string) func(request []byte) ([]byte, error) {
+	c := newGrpcClient(server)
+	return func(request []byte) ([]byte, error) { return c.call(method, request) }
 }
 
 func grpcGetter(server connection) getter {
@@ -140,7 +180,7 @@ func grpcGetter(server connection) getter {
 
 // Appends a record to a PublishRequest or a ConditionalWrite.
 func appendRecord(message, key, value, id []byte) []byte {
-	var buffer [2 * valueBytes]byte
+	var buffer [4 * valueBytes]byte
 	record := appendField(appendField(buffer[:0], 1, key), 2, value)
 	if len(id) > 0 {
 		record = appendField(record, 5, id)
@@ -150,12 +190,12 @@ func appendRecord(message, key, value, id []byte) []byte {
 
 func grpcPublisher(server connection) publisher {
 	publish := grpcMethod(server, "StreamService/Publish")
-	var request, value, id []byte
+	var request, key, value, id []byte
 	return func(numbers []int) (stored, duplicates int) {
 		request = appendField(request[:0], 1, []byte(*topic))
 		for _, number := range numbers {
-			value, id = appendValue(value[:0], number), appendId(id[:0], number)
-			request = appendRecord(request, value[:keyBytes], value, id)
+			key, value, id = appendKey(key[:0], number), appendValue(value[:0], number), appendId(id[:0], number)
+			request = appendRecord(request, key, value, id)
 		}
 		response, err := publish(request)
 		check(err)

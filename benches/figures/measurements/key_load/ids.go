@@ -22,7 +22,7 @@ type publisher func(numbers []int) (stored, duplicates int)
 // Returns the key's new version. An empty one means that the key has no record.
 type updater func(key, value []byte, version string) (string, error)
 
-var publishers = map[string]func(connection) publisher{"grpc": grpcPublisher, "nats": natsPublisher}
+var publishers = map[string]func(connection) publisher{"grpc": grpcPublisher, "kafka": kafkaPublisher, "nats": natsPublisher}
 var updaters = map[string]func(connection) updater{"grpc": grpcUpdater, "nats": natsUpdater}
 
 func endOfLoad() time.Time {
@@ -45,7 +45,8 @@ func publishVerified(choose func(count int) int, areDuplicates bool) any {
 			}
 
 			stored, duplicates := publish(numbers)
-			if stored+duplicates != len(numbers) || areDuplicates && stored > 0 || !areDuplicates && duplicates > 0 {
+			isWrong := stored+duplicates != len(numbers) || areDuplicates && stored > 0 || !areDuplicates && duplicates > 0
+			if isWrong && !*isUnchecked {
 				log.Fatalf("of %d records, %d were stored and %d were duplicates", len(numbers), stored, duplicates)
 			}
 			total.Add(int64(len(numbers)))

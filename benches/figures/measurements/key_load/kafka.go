@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -43,9 +44,9 @@ type batch struct {
 
 func (b *batch) add(key []byte, number int) {
 	// The attributes and the timestamp's delta are 0, and so is the number of headers at the end.
-	record := binary.AppendVarint(make([]byte, 2, 2*valueBytes), int64(b.count))
+	record := binary.AppendVarint(make([]byte, 2, 4*valueBytes), int64(b.count))
 	record = append(binary.AppendVarint(record, int64(len(key))), key...)
-	record = append(appendValue(binary.AppendVarint(record, valueBytes), number), 0)
+	record = append(appendValue(binary.AppendVarint(record, int64(cmp.Or(len(fixedValue), valueBytes))), number), 0)
 	b.records = append(binary.AppendVarint(b.records, int64(len(record))), record...)
 	b.count++
 }
@@ -128,5 +129,14 @@ func kafkaWriter(server connection) writer {
 			return err
 		}
 		return receiveAcknowledgement(server, count)
+	}
+}
+
+// The numbers of a call must be consecutive.
+func kafkaPublisher(server connection) publisher {
+	write := kafkaWriter(server)
+	return func(numbers []int) (stored, duplicates int) {
+		check(write(numbers[0], numbers[0]+len(numbers)))
+		return len(numbers), 0
 	}
 }

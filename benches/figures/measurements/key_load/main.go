@@ -1,5 +1,5 @@
-// The client of keys.py and ids.py. This file writes a record for each key, and gets and verifies random ones. A load prints one
-// line of JSON.
+// The client of keys.py, ids.py and benches/wide. This file writes a record for each key, and gets and verifies random ones. A load
+// prints one line of JSON.
 //
 // Both systems get the same kind of client: each caller has a connection, and encodes its requests by hand. Full libraries would
 // use more CPU time than the servers.
@@ -40,6 +40,8 @@ var (
 	keysPerCall  = flag.Int("per-call", 1, "get, publish, repeat: keys or records in each call")
 	seconds      = flag.Float64("seconds", 1, "get, publish, update: duration")
 	firstKey     = flag.Int("key", 0, "first: the number of the key to get")
+	valueFile    = flag.String("value", "", "publish: a file with the value of every record; request: with the body")
+	isUnchecked  = flag.Bool("unchecked", false, "get, publish, request: accept the responses of an empty service")
 )
 
 func check(err error) {
@@ -110,7 +112,7 @@ func getVerified(get getter, numbers []int) error {
 		missing[index] = missing[0]
 		missing = missing[1:]
 	})
-	if err == nil && len(missing) > 0 {
+	if err == nil && len(missing) > 0 && !*isUnchecked {
 		log.Fatalf("no record for %s", appendKey(nil, missing[0]))
 	}
 	return err
@@ -158,11 +160,17 @@ func main() {
 	flag.Parse()
 	load := map[string]func() any{
 		"write": writeLoad, "get": getLoad, "first": firstLoad, "publish": publishLoad, "repeat": repeatLoad, "update": updateLoad,
+		"request": requestLoad, "jobs": jobsLoad,
 	}[flag.Arg(0)]
 	if load == nil {
-		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first|publish|repeat|update")
+		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first|publish|repeat|update|request|jobs")
 		flag.PrintDefaults()
 		os.Exit(2)
+	}
+	if *valueFile != "" {
+		var err error
+		fixedValue, err = os.ReadFile(*valueFile)
+		check(err)
 	}
 	check(json.NewEncoder(os.Stdout).Encode(load()))
 }

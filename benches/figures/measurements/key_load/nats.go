@@ -22,6 +22,8 @@ type natsClient struct {
 	connection
 	inbox, keySubject string
 	output, message   []byte
+	// The reply subject of the last message, if it has one.
+	reply []byte
 }
 
 func newNatsClient(server connection) *natsClient {
@@ -76,13 +78,14 @@ func (c *natsClient) exchange(responses int, visit func(payload []byte)) error {
 			size, rest := lastNumber(line[:len(line)-2])
 			headerBytes := 0
 			if line[0] == 'H' {
-				headerBytes, _ = lastNumber(rest)
+				headerBytes, rest = lastNumber(rest)
 			}
+			c.reply = append(c.reply[:0], rest[bytes.LastIndexByte(rest, ' ')+1:]...)
 			c.message = slices.Grow(c.message[:0], size+2)[:size+2]
 			if _, err := io.ReadFull(c.reader, c.message); err != nil {
 				return err
 			}
-			if size > headerBytes {
+			if size > headerBytes || size == 0 {
 				visit(c.message[headerBytes:size])
 			} else if !bytes.HasPrefix(c.message, []byte("NATS/1.0 204")) {
 				return fmt.Errorf("NATS reports %q", c.message)

@@ -26,8 +26,14 @@ func appendKey(buffer []byte, number int) []byte {
 	return buffer
 }
 
+// With -value, every record has this one.
+var fixedValue []byte
+
 // The key, 60 random characters and padding, which compress to about half.
 func appendValue(buffer []byte, number int) []byte {
+	if fixedValue != nil {
+		return append(buffer, fixedValue...)
+	}
 	buffer = appendKey(buffer, number)
 	var source rand.PCG
 	source.Seed(uint64(number), 0)
