@@ -21,6 +21,7 @@ use crate::runs::{Runs, Snapshot};
 use crate::search::{self, Query, Step};
 use crate::subject::Subject;
 use crate::summary::{Hole, Placement};
+use crate::target::Target;
 
 /// Reads committed batches that only the remote store has, if they are downloaded.
 pub type RemoteRead = dyn Fn(&Reader, Range<Offset>) -> Result<ReadBatches, ReadError> + Send + Sync;
@@ -84,7 +85,7 @@ pub struct Status {
     pub indexed_to: Offset,
     /// The size of its files.
     pub bytes: u64,
-    /// It has reached the records that were written after it was opened, and under the current leader.
+    /// It has checked all keys up to the records that were written after it was opened, and under the current leader.
     pub is_built: bool,
     /// The last record whose key belongs in another partition.
     pub misplaced: Option<Offset>,
@@ -111,8 +112,7 @@ struct Upkeep {
 
 #[derive(Default)]
 struct Progress {
-    /// A leader epoch, and the end of the log when it was first seen.
-    target: Option<(Term, Offset)>,
+    target: Option<Target>,
     stuck: Option<String>,
 }
 
@@ -234,19 +234,37 @@ impl KeyIndex {
         }
     }
 
-    /// Notes the current leader epoch. Returns the offset that the index must reach to count as built: an earlier leader may have
-    /// accepted any key.
-    pub fn note_epoch(&self, reader: &Reader, epoch: Term) -> Offset {
+    /// Notes the current leader epoch. The index counts as built once it has checked the records of earlier ones.
+    pub fn note_epoch(&self, reader: &Reader, epoch: Term) {
+        self.target(reader, epoch);
+    }
+
+    /// Checks some keys between the last stable offset and the high watermark. Returns whether there is more to do.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn check_unstable(&self, reader: &Reader, unstable: Range<Offset>) -> Result<bool, Error> {
+        // A copy, because the lock is not held during a read.
+        let target = self.progress.lock().target.clone();
+        let Some((mut target, placement)) = target.zip(self.settings.placement) else { return Ok(false) };
+
+        let offsets = committed_end(reader, unstable.start)..committed_end(reader, unstable.end);
+        let has_more = target.check(reader, offsets, placement)?;
+        if let Some(current) = self.progress.lock().target.as_mut().filter(|it| it.epoch == target.epoch) {
+            *current = target;
+        }
+        Ok(has_more)
+    }
+
+    fn target(&self, reader: &Reader, epoch: Term) -> Target {
         let mut progress = self.progress.lock();
-        let written_end = reader.written_end();
-        let target = progress.target.filter(|(seen, _)| *seen == epoch).map_or(written_end, |(_, end)| end);
-        progress.target = Some((epoch, target));
-        target.min(written_end)
+        progress.target.take_if(|target| target.epoch != epoch);
+        progress.target.get_or_insert_with(|| Target::new(epoch, reader)).clone()
     }
 
     /// The state of the index under a leader of this epoch. It does no I/O.
     pub fn status(&self, reader: &Reader, epoch: Term) -> Status {
-        let target = self.note_epoch(reader, epoch);
+        let target = self.target(reader, epoch);
         let stuck = self.progress.lock().stuck.clone();
         let log_start = reader.log_start();
         let Some(snapshot) = self.runs.known(reader, &self.settings) else {
@@ -260,7 +278,7 @@ impl KeyIndex {
         Status {
             indexed_to: Offset(snapshot.end),
             bytes: snapshot.runs.iter().filter_map(|run| Some(run.file()?.1)).sum(),
-            is_built: snapshot.end >= target.0,
+            is_built: target.is_reached(reader, snapshot.end),
             misplaced: misplaced.map(Offset).filter(|offset| *offset >= log_start),
             unreadable: snapshot.holes().find_map(unaccepted),
             stuck,

@@ -22,6 +22,7 @@ mod search;
 mod subject;
 mod summary;
 mod table;
+mod target;
 
 pub use index::{KeyIndex, Pass, RemoteRead, Settings, Status};
 pub use memory::Memory;

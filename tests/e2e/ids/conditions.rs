@@ -60,11 +60,18 @@ async fn a_condition_that_cannot_be_checked_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_in_an_open_transaction_has_no_version_yet() {
-    let (broker, grpc) = start("-c key.index=true");
+    let (broker, grpc) = start("");
     let mut producer = sdk::connect(&broker).await.transactional_producer("t").build().await.unwrap();
     producer.begin().unwrap();
     producer.send(change("a=open")).await.unwrap();
     producer.flush().await.unwrap();
+
+    // As after an election, the index has to vouch for a record that it cannot reach yet.
+    broker.ok(format!("topic alter {TOPIC} -c key.index=true"));
+    wait::until("the index is active", || {
+        let described = broker.json(format!("topic describe {TOPIC}"));
+        wait::that(described["topics"][0]["key_index"].clone(), |index| index["active"] == true)
+    });
 
     grpc.publish_if("", "b=1").await.unwrap();
     let status = grpc.publish_if("", "a=1").await.unwrap_err();

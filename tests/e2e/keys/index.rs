@@ -194,6 +194,23 @@ async fn a_misplaced_key_is_found_and_keeps_the_index_inactive_until_it_is_trimm
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_misplaced_key_in_an_open_transaction_keeps_the_index_inactive() {
+    let (broker, grpc, client) = start("-p 2").await;
+    let elsewhere = 1 - caudal_proto::partitioner::Partitioner::Murmur2.partition(b"a", 2);
+    let mut producer = client.transactional_producer("t").build().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(NewRecord::to(TOPIC).partition(elsewhere).key("a").value("misplaced")).await.unwrap();
+    producer.flush().await.unwrap();
+    broker.ok(format!("topic alter {TOPIC} {INDEXED}"));
+
+    // The condition waits two seconds for the index.
+    let status = grpc.publish_if("", "a=1").await.unwrap_err();
+    assert_eq!(status.code(), Code::Unavailable, "{status:?}");
+    producer.commit().await.unwrap();
+    wait_for_state(&broker, &format!("not active: the key at offset 0 of partition {elsewhere}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn compaction_changes_no_result() {
     let (broker, grpc, client) = start(&format!("{INDEXED} {EAGER}")).await;
     wait_until_active(&broker);

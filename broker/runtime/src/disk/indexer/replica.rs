@@ -134,6 +134,8 @@ impl Replica {
         };
         let last_stable = self.view.last_stable();
         let advanced = index.advance(Pass { reader: &reader, last_stable, is_checkpoint, pace: &pace });
+        let unstable = last_stable..self.view.high_watermark();
+        let advanced = advanced.and_then(|has_more| Ok(has_more || index.check_unstable(&reader, unstable)?));
 
         if index.has_dropped_file() {
             tracing::warn!(partition = %self.view.place(), "a file of an index of keys or ids is damaged, and is built again");
