@@ -9,7 +9,8 @@ fn blocks(page: &str, heading: &str) -> Vec<String> {
     let section = page.split(&format!("## {heading}\n")).nth(1).expect("the section is there");
     let section = section.split("\n## ").next().unwrap_or(section);
     let blocks = section.split("```").skip(1).step_by(2);
-    blocks.map(|block| block.trim_start_matches("sh").trim().to_owned()).collect()
+    // The first line of a block names its language.
+    blocks.map(|block| block.split_once('\n').expect("a block has lines").1.trim().to_owned()).collect()
 }
 
 /// Starts the commands of a page in a shell. Its `$0` is the binary under test.
@@ -21,7 +22,7 @@ fn shell(cli: &Cli, commands: &str) -> Process {
 fn the_first_record_comes_back_as_the_readme_says() {
     let broker = Fixture::new().broker();
     let blocks = blocks("README.md", "The first record");
-    let [commands, output] = &blocks[..] else { panic!("a block of commands and one of output") };
+    let [_serve, commands, output, ..] = &blocks[..] else { panic!("three blocks come first") };
     let said = shell(&broker, commands).finish().success().unwrap();
     assert_eq!(said.lines().last(), Some(output.as_str()), "{said}");
 }
