@@ -22,38 +22,55 @@ function call(method, request) {
   return promisify(client[method]).call(client, request, { deadline: Date.now() + 30_000 });
 }
 
-async function settle({ token, records: [{ offset }] }, outcome, reason = "") {
-  const settlement = { token, firstOffset: offset, lastOffset: offset, outcome, reason };
+function settlement({ token, records: [{ offset }] }, outcome, reason = "") {
+  return { token, firstOffset: offset, lastOffset: offset, outcome, reason };
+}
+
+function report({ failures }) {
+  for (const { error } of failures) console.error(`the job may run again: ${error}`);
+}
+
+// Returns the settlements if the call fails.
+async function settle(settlements) {
   try {
-    const { failures } = await call("settle", { queue: receive.queue, settlements: [settlement] });
-    for (const { error } of failures) console.error(`the job may run again: ${error}`);
+    if (settlements.length > 0) report(await call("settle", { queue: receive.queue, settlements }));
+    return [];
   } catch (error) {
     console.error(`the job may run again: ${error.message}`);
+    return settlements;
   }
 }
 
-// Extends the lease while the job runs, unless the job blocks the event loop. A job that throws an error is retried.
+// Extends the lease while the job runs, unless the job blocks the event loop, and returns its outcome. A job that throws an error is retried.
 async function run(leased, leaseMs) {
-  const extending = setInterval(() => settle(leased, "OUTCOME_EXTEND"), leaseMs / 3);
+  const extending = setInterval(() => settle([settlement(leased, "OUTCOME_EXTEND")]), leaseMs / 3);
   try {
-    await runHandler(leased.records[0].record).finally(() => clearInterval(extending));
-    await settle(leased, "OUTCOME_ACCEPT");
+    await runHandler(leased.records[0].record);
+    return settlement(leased, "OUTCOME_ACCEPT");
   } catch (error) {
     console.error("the job failed:", error);
-    await settle(leased, "OUTCOME_RELEASE", String(error));
+    return settlement(leased, "OUTCOME_RELEASE", String(error));
+  } finally {
+    clearInterval(extending);
   }
 }
 
 for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => (stopping = true));
 const backoff = new Backoff();
+let outcomes = [];
 while (!stopping) {
   try {
-    const response = await call("receive", receive);
-    for (const leased of response.leased) await run(leased, response.leaseMs);
+    // The last job's outcome travels with the request for the next job, which then does not wait.
+    const response = await call("receive", { ...receive, settlements: outcomes });
+    report(response);
+    outcomes = [];
+    for (const leased of response.leased) outcomes.push(await run(leased, response.leaseMs));
   } catch (error) {
+    outcomes = await settle(outcomes);
     if (isFinal(error)) throw error;
     console.error(`reconnecting: ${error.message}`);
     await backoff.wait();
   }
 }
+await settle(outcomes);
 client.close();

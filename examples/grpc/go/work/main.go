@@ -25,36 +25,47 @@ func handle(record *pb.Record) error {
 	return nil
 }
 
-func settle(client pb.QueueServiceClient, leased *pb.LeasedRecords, outcome pb.Outcome, reason string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
+func settlement(leased *pb.LeasedRecords, outcome pb.Outcome, reason string) *pb.Settlement {
 	offset := leased.Records[0].Offset
-	settlement := &pb.Settlement{Token: leased.Token, FirstOffset: offset, LastOffset: offset, Outcome: outcome, Reason: reason}
-	response, err := client.Settle(ctx, &pb.SettleRequest{Queue: receive.Queue, Settlements: []*pb.Settlement{settlement}})
-	if err != nil {
-		log.Println("the job may run again:", err)
-	}
-	for _, failure := range response.GetFailures() {
+	return &pb.Settlement{Token: leased.Token, FirstOffset: offset, LastOffset: offset, Outcome: outcome, Reason: reason}
+}
+
+func report(failures []*pb.SettleFailure) {
+	for _, failure := range failures {
 		log.Println("the job may run again:", failure.Error)
 	}
 }
 
-// run extends the lease while the job runs. A job that returns an error is retried.
-func run(client pb.QueueServiceClient, leased *pb.LeasedRecords, lease time.Duration) {
+// settle returns the settlements if the call fails.
+func settle(client pb.QueueServiceClient, settlements ...*pb.Settlement) []*pb.Settlement {
+	if len(settlements) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	response, err := client.Settle(ctx, &pb.SettleRequest{Queue: receive.Queue, Settlements: settlements})
+	if err != nil {
+		log.Println("the job may run again:", err)
+		return settlements
+	}
+	report(response.Failures)
+	return nil
+}
+
+// run extends the lease while the job runs, and returns its outcome. A job that returns an error is retried.
+func run(client pb.QueueServiceClient, leased *pb.LeasedRecords, lease time.Duration) *pb.Settlement {
 	result := make(chan error)
 	go func() { result <- handle(leased.Records[0].Record) }()
 	for {
 		select {
 		case <-time.After(lease / 3):
-			settle(client, leased, pb.Outcome_OUTCOME_EXTEND, "")
+			settle(client, settlement(leased, pb.Outcome_OUTCOME_EXTEND, ""))
 		case err := <-result:
 			if err != nil {
 				log.Println("the job failed:", err)
-				settle(client, leased, pb.Outcome_OUTCOME_RELEASE, err.Error())
-			} else {
-				settle(client, leased, pb.Outcome_OUTCOME_ACCEPT, "")
+				return settlement(leased, pb.Outcome_OUTCOME_RELEASE, err.Error())
 			}
-			return
+			return settlement(leased, pb.Outcome_OUTCOME_ACCEPT, "")
 		}
 	}
 }
@@ -75,16 +86,23 @@ func main() {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		response, err := client.Receive(ctx, receive)
 		cancel()
-		if retry.IsFinal(err) {
-			log.Fatal(err)
-		}
 		if err != nil {
+			receive.Settlements = settle(client, receive.Settlements...)
+			if retry.IsFinal(err) {
+				log.Fatal(err)
+			}
 			log.Println("reconnecting:", err)
 			backoff.Wait()
 			continue
 		}
+		report(response.Failures)
+
+		// A job's outcome travels with the request for the next job, which then does not wait.
+		receive.Settlements = nil
 		for _, leased := range response.Leased {
-			run(client, leased, time.Duration(response.LeaseMs)*time.Millisecond)
+			outcome := run(client, leased, time.Duration(response.LeaseMs)*time.Millisecond)
+			receive.Settlements = append(receive.Settlements, outcome)
 		}
 	}
+	settle(client, receive.Settlements...)
 }
