@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, delayed, fleet, idle, ids, keys, partitions, producers, replays, starts, streams, tls, topics
+from benches.figures.measurements import blocks, delayed, fleet, idle, ids, keys, partitions, producers, replays, starts, streams, tls, topics, trace
 from tests.testbed import Broken, lifeline
 
 
@@ -30,6 +30,7 @@ MEASUREMENTS: dict[str, Measurement] = {
     "streams": streams,
     "tls": tls,
     "topics": topics,
+    "trace": trace,
 }
 
 

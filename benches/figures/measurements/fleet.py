@@ -14,6 +14,8 @@ from .brokers import running
 from .builds import Sample, add_builds, in_turns
 from .results import report
 
+LOAD = "bench group --partitions 16 --replicas 3 --consumers 4 --size 100"
+
 # The CPU time of these seconds is left out: the topic is created, the group forms, and the load warms up.
 LEAD_IN_SECONDS = 3
 
@@ -27,7 +29,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def measure(options: argparse.Namespace, rate: int, binary: str) -> Sample:
     with running(options, binary, 3) as cluster, ThreadPoolExecutor(1) as pool:
         cluster.wait_until_well()
-        load = f"bench group --partitions 16 --replicas 3 --consumers 4 --size 100 --rate {rate} --duration {options.seconds + LEAD_IN_SECONDS}s"
+        load = f"{LOAD} --rate {rate} --duration {options.seconds + LEAD_IN_SECONDS}s"
         result = pool.submit(cluster.json, *load.split())
         time.sleep(LEAD_IN_SECONDS)
         cores = cluster.busy_cores(options.seconds)
