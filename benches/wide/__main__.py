@@ -12,16 +12,18 @@ from contextlib import ExitStack, suppress
 from fnmatch import fnmatch
 from pathlib import Path
 
+from benches.compare import packages
 from benches.figures.measurements.arguments import add_caudal, add_count, program
 from benches.figures.measurements.key_stores import programs
-from tests.testbed import Broken, lifeline
+from benches.figures.measurements.system import scratch
+from tests.testbed import Broken, buckets, lifeline
 
 from .lab import SIZES, Lab, Sample, Size
 from .results import Result, table
 from .row import Load, Row
-from .rows import calls, jobs
+from .rows import calls, cli, cold, compaction, copies, distance, jobs, lists, pages, protocols, queues, replicated, schemas
 
-MODULES = (calls, jobs)
+MODULES = (calls, jobs, distance, pages, schemas, cli, replicated, cold, copies, protocols, queues, lists, compaction)
 
 
 def parse_options() -> argparse.Namespace:
@@ -36,7 +38,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--json", type=Path, metavar="FILE", help="append each row's line of JSON to this file (default: standard error)")
     parser.add_argument("--profile", type=Path, metavar="DIRECTORY", help="run each load of CAUDAL once more with perf, and save the reports here")
     parser.add_argument("--floor", type=program, metavar="PATH", help="the empty services of benches/floor.rs, for the rows floor-*")
-    parser.add_argument("--minio", type=program, metavar="PATH", help="MinIO, for the rows bucket-* (default: a directory is the store)")
+    parser.add_argument("--minio", type=program, metavar="PATH", help="MinIO, for the rows bucket-* (default: only bucket-read runs, from a directory)")
     parser.add_argument("--lake", type=program, metavar="PATH", help="caudal-lake, for the rows lake-*")
     parser.add_argument("--dir", help="a directory on the disk to measure (default: TMPDIR)")
     parser.set_defaults(measurement="wide")
@@ -94,6 +96,19 @@ def profile(load: Load, lab: Lab, directory: Path) -> None:
         lab.profile = None
 
 
+def prepare(options: argparse.Namespace, names: list[str], stack: ExitStack) -> None:
+    """Adds `key_load` to the options, and `nats` and `bucket` if the rows need them."""
+    stack.enter_context(programs(options, needs_nats=False, nats_flag=""))
+    if any("nats" in name for name in names):
+        try:
+            options.nats = packages.nats_server(packages.ROOT / "target/compare")
+        except packages.Unavailable as why:
+            raise Broken(f"cannot build NATS; pass --skip '*nats*' to leave it out: {why}") from None
+
+    if options.minio and any(name.startswith("bucket-") for name in names):
+        options.bucket = stack.enter_context(buckets.minio(stack.enter_context(scratch(options)), options.minio)).url
+
+
 def main() -> None:
     options = parse_options()
     groups = list(selected(options))
@@ -106,7 +121,7 @@ def main() -> None:
     results: list[Result] = []
     with ExitStack() as stack, suppress(KeyboardInterrupt):
         lines = stack.enter_context(options.json.open("a")) if options.json else sys.stderr
-        stack.enter_context(programs(options, needs_nats=False, nats_flag=""))
+        prepare(options, [row.name for _, rows in groups for row in rows], stack)
         stack.callback(lambda: print(table(results)))
         for size, rows in groups:
             for result in measure(options, size, rows):
@@ -120,4 +135,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    lifeline.main(main)
+    try:
+        lifeline.main(main)
+    except (Broken, OSError) as error:
+        sys.exit(f"error: {error}")

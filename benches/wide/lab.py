@@ -74,6 +74,12 @@ class Lab(ExitStack):
         path.write_bytes(content)
         return path
 
+    def start(self, command: Sequence[object]) -> subprocess.Popen[bytes]:
+        """A server that runs until the module's rows have ended."""
+        process = self.enter_context(subprocess.Popen([str(word) for word in command], stdout=subprocess.PIPE, preexec_fn=lifeline.tie))
+        self.callback(process.kill)
+        return process
+
     def cluster(self, *settings: str, brokers: int = 1) -> Cluster:
         """Its shards do not poll, because that would count as work."""
         directory = self.path("cluster")
@@ -126,6 +132,8 @@ class Lab(ExitStack):
         return sample, output.read_bytes()
 
     def key_load(self, flags: Flags) -> list[object]:
+        if isinstance(headers := flags.get("headers"), dict):
+            flags = flags | {"headers": "|".join(f"{name}: {value}" for name, value in headers.items())}
         words = [f"-{name.replace('_', '-')}={value}" for name, value in flags.items() if name != "load"]
         return [self.options.key_load, f"-seconds={self.size.seconds}", *words, flags["load"]]
 

@@ -1,21 +1,13 @@
 """Callers that each wait for the response to a write before they send the next."""
 
-from functools import cache
-from pathlib import Path
-
 from benches.figures.measurements.brokers import Cluster
 from tests.testbed import Broker
 
 from .lab import Flags, Lab, Sample, expect, pids
 from .orders import ORDER
-from .servers import stored
+from .servers import file_with, stored
 
 NAMES = {"grpc": "Publish", "http": "POST", "kafka": "Kafka's Produce"}
-
-
-@cache
-def file_with(lab: Lab, content: bytes) -> Path:
-    return lab.file(content)
 
 
 def write_flags(lab: Lab, protocol: str, topic: str, per_call: int, value: bytes = ORDER) -> Flags:

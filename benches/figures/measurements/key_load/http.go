@@ -23,6 +23,14 @@ var (
 	firstPage = flag.String("first", "", "request: the value of {next} at first, and after an empty page")
 )
 
+func requestHead(method, path string) string {
+	return fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, path, *address, strings.ReplaceAll(*headers, "|", "\r\n"))
+}
+
+func appendBody(head []byte, body string) []byte {
+	return append(fmt.Appendf(head, "Content-Length: %d\r\n\r\n", len(body)), body...)
+}
+
 // Appends the body of a response that must have status 200.
 func appendResponse(body []byte, server connection) []byte {
 	line, err := server.reader.ReadSlice('\n')
@@ -67,8 +75,7 @@ func requestLoad() any {
 	if fixedValue != nil {
 		method = "POST"
 	}
-	head := fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", method, *path, *address, strings.ReplaceAll(*headers, "|", "\r\n"))
-	body, text := string(fixedValue), []byte(*marker)
+	head, body, text := requestHead(method, *path), string(fixedValue), []byte(*marker)
 
 	var sent, total atomic.Int64
 	end := endOfLoad()
@@ -76,9 +83,8 @@ func requestLoad() any {
 		var request, response []byte
 		for next := *firstPage; time.Now().Before(end); {
 			number := strconv.FormatInt(end.UnixNano()+sent.Add(1), 10)
-			content := strings.Replace(body, "{next}", next, 1)
 			request = append(request[:0], strings.Replace(strings.Replace(head, "{next}", next, 1), "{number}", number, 1)...)
-			request = append(fmt.Appendf(request, "Content-Length: %d\r\n\r\n", len(content)), content...)
+			request = appendBody(request, strings.Replace(body, "{next}", next, 1))
 			_, err := server.Write(request)
 			check(err)
 			response = appendResponse(response[:0], server)

@@ -13,7 +13,7 @@ var (
 	usesIds       = flag.Bool("ids", false, "publish, repeat: give each record an id")
 	isConditional = flag.Bool("conditional", false, "update: require the key's version")
 	earlier       = flag.Int("earlier", 0, "publish, repeat, update: how many records earlier loads have written")
-	records       = flag.Int("records", 0, "publish, repeat: how many records to send; 0 means for -seconds")
+	records       = flag.Int("records", 0, "publish, repeat: how many records to send; 0 means for -seconds; jobs, consume, push: how many to expect")
 )
 
 // Publishes the records with these numbers, and counts the new ones and the duplicates among their receipts.

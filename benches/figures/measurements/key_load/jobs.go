@@ -12,7 +12,7 @@ import (
 const outcomeAccept = 1
 
 var (
-	queue      = flag.String("queue", "", "jobs: the queue, or the consumer to create in NATS")
+	queue      = flag.String("queue", "", "jobs, push: the queue, or the consumer to create in NATS; consume: the group")
 	isCombined = flag.Bool("combined", false, "jobs: send each outcome with the next Receive")
 )
 

@@ -37,8 +37,8 @@ var (
 	usesZstd     = flag.Bool("zstd", false, "write: compress the batches")
 	indexAddress = flag.String("index-address", "", "write: the gRPC address at which to wait for the index")
 	callers      = flag.Int("callers", 1, "concurrent calls, except for write")
-	keysPerCall  = flag.Int("per-call", 1, "get, publish, repeat: keys or records in each call")
-	seconds      = flag.Float64("seconds", 1, "get, publish, update: duration")
+	keysPerCall  = flag.Int("per-call", 1, "get, publish, repeat, request: keys or records in each call")
+	seconds      = flag.Float64("seconds", 1, "get, publish, update, request: duration")
 	firstKey     = flag.Int("key", 0, "first: the number of the key to get")
 	valueFile    = flag.String("value", "", "publish: a file with the value of every record; request: with the body")
 	isUnchecked  = flag.Bool("unchecked", false, "get, publish, request: accept the responses of an empty service")
@@ -160,10 +160,10 @@ func main() {
 	flag.Parse()
 	load := map[string]func() any{
 		"write": writeLoad, "get": getLoad, "first": firstLoad, "publish": publishLoad, "repeat": repeatLoad, "update": updateLoad,
-		"request": requestLoad, "jobs": jobsLoad,
+		"request": requestLoad, "jobs": jobsLoad, "consume": consumeLoad, "push": pushLoad, "relay": relayLoad, "stream": streamLoad,
 	}[flag.Arg(0)]
 	if load == nil {
-		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first|publish|repeat|update|request|jobs")
+		fmt.Fprintln(os.Stderr, "usage: key_load FLAG… write|get|first|publish|repeat|update|request|jobs|consume|push|relay|stream")
 		flag.PrintDefaults()
 		os.Exit(2)
 	}
