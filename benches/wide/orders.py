@@ -1,4 +1,4 @@
-"""The records of most rows: orders of about 230 bytes of JSON, and their schemas."""
+"""The records of most rows: orders of 232 bytes of JSON, and their schemas."""
 
 import json
 import random
@@ -14,7 +14,7 @@ def order(number: int, source: random.Random) -> bytes:
     return (
         f'{{"id":"order-{number:09}","customer":"customer-{bits % 100_000:05}","city":"{CITIES[bits % 8]}","status":"confirmed",'
         f'"quantity":{bits % 9 + 1},"cents":{bits % 90_000 + 10_000},"placed":{1_790_000_000_000 + number},"payment":"{bits:032x}",'
-        f'"note":"Leave the parcel at the door"}}'
+        f'"note":"Leave the parcel at the door of flat 12"}}'
     ).encode()
 
 

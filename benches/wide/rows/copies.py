@@ -1,4 +1,4 @@
-"""Backups, restores and migrations of 100 MB, or 1 GB at the large size, and reads from tiered storage."""
+"""Backups, restores and migrations of 93 MB, or 930 MB at the large size, and reads from tiered storage."""
 
 import argparse
 import os
