@@ -20,14 +20,19 @@ LOAD = "bench group --partitions 16 --replicas 3 --consumers 4 --size 100"
 LEAD_IN_SECONDS = 3
 
 
+def add_settings(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers, such as shards=1")
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
     add_builds(parser)
+    add_settings(parser)
     add_count(parser, "--seconds", 5, "seconds in which the CPU time is measured")
     parser.add_argument("--rates", type=count, nargs="+", default=[1000, 100_000], metavar="N", help="records per second (default: %(default)s)")
 
 
 def measure(options: argparse.Namespace, rate: int, binary: str) -> Sample:
-    with running(options, binary, 3) as cluster, ThreadPoolExecutor(1) as pool:
+    with running(options, binary, 3, options.set) as cluster, ThreadPoolExecutor(1) as pool:
         cluster.wait_until_well()
         load = f"{LOAD} --rate {rate} --duration {options.seconds + LEAD_IN_SECONDS}s"
         result = pool.submit(cluster.json, *load.split())

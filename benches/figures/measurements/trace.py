@@ -14,8 +14,8 @@ An idle thread waits for a timer, such as the producer's linger, or for a thread
 
 Prints a line of JSON for each run, with the mean milliseconds of typical records (p40 to p60) and of slow ones (above p99).
 `threads` is the mean number of traced threads in a state during those records' lives. If some wait while fewer run than there are
-cores, another program has taken a core. Wake-ups by untraced threads are not recorded, so a wait for a core after one counts as the
-sync or the idle time before it. Tracing itself takes CPU time: `fleet` measures the latency without it.
+cores, a core has served another program or has been idle. Wake-ups by untraced threads are not recorded, so a wait for a core after
+one counts as the sync or the idle time before it. Tracing itself takes CPU time: `fleet` measures the latency without it.
 
 It needs a C compiler, a dynamically linked binary, and a `perf` that may record tracepoints. `bare_log.c` describes the bare log.
 """
@@ -56,7 +56,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_count(parser, "--seconds", 8, "seconds that each run traces")
     add_count(parser, "--repeats", 3, "runs of each system")
     add_count(parser, "--rate", 100_000, "records per second")
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers, such as shards=1")
+    fleet.add_settings(parser)
 
 
 @contextmanager
