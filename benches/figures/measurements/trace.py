@@ -22,6 +22,7 @@ It needs a C compiler, a dynamically linked binary, and a `perf` that may record
 
 import argparse
 import json
+import math
 import os
 import signal
 import subprocess
@@ -141,7 +142,11 @@ def read(options: argparse.Namespace, traces: Path) -> tuple[list[Record], Threa
     notes = trace_paths.read_notes(traces / "notes")
     events = output(["perf", *trace_threads.SCRIPT, f"--input={traces / 'events'}"])
     records = trace_paths.records(notes, WARM_UP_SECONDS, WARM_UP_SECONDS + options.seconds)
-    return records, Threads(events.splitlines(), trace_paths.syncs(notes))
+    threads = Threads(events.splitlines(), trace_paths.syncs(notes))
+
+    # On a busy machine, `perf` may attach after the warm-up. Until then every thread would look idle.
+    attached = min((timeline.times[1] for timeline in threads.scheduled.values()), default=math.inf)
+    return [record for record in records if record.due >= attached], threads
 
 
 def run(options: argparse.Namespace) -> None:
