@@ -1,5 +1,7 @@
 //! Reads the committed batches of a topic as they are stored, for backups.
 
+mod many;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;

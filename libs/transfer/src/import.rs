@@ -11,4 +11,5 @@ mod writer;
 
 pub use error::Error;
 pub use importer::{Append, Importer};
-pub use target::{Target, TargetSpec, TargetState, finish, state};
+pub use target::{Opened, Target, TargetSpec, TargetState, finish, state};
+pub(crate) use target::{each_partition, states};

@@ -10,4 +10,5 @@ mod queues;
 mod schemas;
 mod tasks;
 mod tiering;
+mod topics;
 mod transactions;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_client::administration::queues::{Queue, QueueBuilder, QueueDescription, QueueOwner};
 use caudal_client::{Admin, Error, ErrorKind, Reason};
+use caudal_proto::timer::queue_of_timer;
 
 /// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
 pub(crate) const REDRIVE: &str = "caudal.redrive";
@@ -24,6 +25,16 @@ pub(crate) const PARKED_OWNER: &str = "caudal.migrate.owner";
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<QueueDescription>, Error> {
     let mut list = admin.list_queues(false).await?;
     list.errors.pop().map_or(Ok(list.queues), Err)
+}
+
+/// Groups each queue with its timer, in their given order. They share topics, so they are changed one after the other.
+pub(crate) fn with_timers<T>(queues: impl IntoIterator<Item = T>, name: impl Fn(&T) -> &str) -> Vec<Vec<T>> {
+    let mut related: BTreeMap<String, Vec<T>> = BTreeMap::new();
+    for queue in queues {
+        let name = name(&queue);
+        related.entry(queue_of_timer(name).unwrap_or(name).to_owned()).or_default().push(queue);
+    }
+    related.into_values().collect()
 }
 
 /// A queue to create.

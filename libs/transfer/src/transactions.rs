@@ -3,6 +3,8 @@
 use caudal_client::Admin;
 use caudal_client::administration::transactions::TransactionDescription;
 
+use crate::tasks::{SMALL_REQUESTS, to_completion};
+
 /// The transactions that were unfinished at one moment. Those that the user may not describe are missing.
 #[derive(Debug, Default)]
 pub(crate) struct OpenTransactions(Vec<TransactionDescription>);
@@ -16,13 +18,14 @@ impl OpenTransactions {
 
     /// Looks up the partitions of those that are still unfinished.
     pub(crate) async fn locate(mut self, admin: &Admin) -> OpenTransactions {
-        for listed in &mut self.0 {
+        let requests = self.0.iter_mut().map(|listed| async move {
             if let Ok(described) = admin.describe_transaction(&listed.id).await
                 && described.started_ms == listed.started_ms
             {
                 *listed = described;
             }
-        }
+        });
+        to_completion(SMALL_REQUESTS, requests).await;
         self
     }
 

@@ -100,7 +100,8 @@ async fn an_import_turns_on_ids_even_if_the_settings_of_its_source_did_not() {
         replicas: None,
         config: BTreeMap::new(),
     };
-    let mut importers = Target::open(&client, &spec).await.unwrap().importers(0..1).await.unwrap();
+    let opened = Target::open_all(&client, &[spec]).await.unwrap().remove(0).unwrap();
+    let mut importers = opened.target.importers(0..1).await.unwrap();
     assert_eq!(importers[0].append(batches).await.unwrap(), 3);
     import::finish(&client, &["copy"]).await.unwrap();
     assert_duplicates(&broker, "copy", &originals).await;

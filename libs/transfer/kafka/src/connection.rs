@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, check};
-use crate::limits::{CONNECT_TIMEOUT, RESPONSE_BYTES_MAX, SILENCE_MAX};
+use crate::limits::{CONNECT_TIMEOUT, PIPELINED_REQUESTS, RESPONSE_BYTES_MAX, SILENCE_MAX};
 use crate::security::Security;
 
 /// The name under which the source's quotas and logs see this client.
@@ -131,10 +131,29 @@ impl Connection {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Error> {
-        self.requests = self.requests.wrapping_add(1);
-        let mut output = Output::default();
-        output.request(version, self.requests, CLIENT_ID, request);
-        let size = self.send(&output.take().concat()).await.map_err(|error| self.failed(R::API, &error))?;
+        let number = self.send(version, request).await?;
+        self.response::<R>(version, number).await
+    }
+
+    /// Sends small requests without waiting for the responses in between.
+    pub(crate) async fn call_each<R: Request>(&mut self, requests: &[R]) -> Result<Vec<R::Response>, Error> {
+        let version = self.version(R::API)?;
+        let mut responses = Vec::new();
+        for requests in requests.chunks(PIPELINED_REQUESTS) {
+            let mut numbers = Vec::new();
+            for request in requests {
+                numbers.push(self.send(version, request).await?);
+            }
+            for number in numbers {
+                responses.push(self.response::<R>(version, number).await?);
+            }
+        }
+        Ok(responses)
+    }
+
+    /// Reads the next response, which must have the correlation id `expected`.
+    async fn response<R: Request>(&mut self, version: i16, expected: i32) -> Result<R::Response, Error> {
+        let size = self.receive_size().await.map_err(|error| self.failed(R::API, &error))?;
         let (address, bytes) = (self.address.clone(), u32::from_be_bytes(size) as usize);
         if R::API == Api::ApiVersions && size[0] != 0 {
             let is_tls = size.starts_with(&TLS_ALERT);
@@ -146,23 +165,33 @@ impl Connection {
         let frame = self.receive(bytes).await.map_err(|error| self.failed(R::API, &error))?;
         self.hint = "";
         let cause = match read_response(version, frame) {
-            Ok((number, response)) if number == self.requests => return Ok(response),
+            Ok((number, response)) if number == expected => return Ok(response),
             _ if R::API == Api::ApiVersions => return Err(Error::NotKafka { address }),
-            Ok((number, _)) => format!("its correlation id is {number}, not {}", self.requests),
+            Ok((number, _)) => format!("its correlation id is {number}, not {expected}"),
             Err(error) => error.to_string(),
         };
         Err(Error::Malformed { address, cause })
     }
 
-    /// Sends a request, and returns the length field of the response.
-    async fn send(&mut self, frame: &[u8]) -> io::Result<[u8; 4]> {
-        let mut size = [0; 4];
-        let exchange = async {
-            self.stream.write_all(frame).await?;
-            self.stream.flush().await?;
-            self.stream.read_exact(&mut size).await
+    /// Sends a request, and returns its correlation id.
+    async fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<i32, Error> {
+        self.requests = self.requests.wrapping_add(1);
+        let mut output = Output::default();
+        output.request(version, self.requests, CLIENT_ID, request);
+        let frame = output.take().concat();
+
+        let write = async {
+            self.stream.write_all(&frame).await?;
+            self.stream.flush().await
         };
-        timeout(SILENCE_MAX, exchange).await??;
+        let written = timeout(SILENCE_MAX, write).await.unwrap_or_else(|late| Err(late.into()));
+        written.map(|()| self.requests).map_err(|error| self.failed(R::API, &error))
+    }
+
+    /// Reads the length field of a response.
+    async fn receive_size(&mut self) -> io::Result<[u8; 4]> {
+        let mut size = [0; 4];
+        timeout(SILENCE_MAX, self.stream.read_exact(&mut size)).await??;
         Ok(size)
     }
 

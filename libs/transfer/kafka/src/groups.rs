@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription};
 use caudal_kafka::messages::{consumer_group_describe, describe_groups, list_groups, offset_fetch};
 use caudal_kafka::{Api, ErrorCode};
+use tokio::task::JoinSet;
 
 use crate::client::{Client, is_retriable, retry};
 use crate::connection::Connection;
@@ -70,12 +71,19 @@ impl Client {
     async fn groups_once(&self, require_stable: bool) -> Result<Vec<Group>, Error> {
         let routes = self.refresh().await?;
         check_coordinators(&routes)?;
-        let mut all = Groups::new();
-        for address in routes.brokers.values() {
-            let mut connection = self.acquire(address).await?;
-            let groups = coordinated_by(&mut connection, require_stable).await;
-            all.extend(self.release(connection, groups)?);
+        let mut running = JoinSet::new();
+        for address in routes.brokers.values().cloned() {
+            let client = self.clone();
+            running.spawn(async move {
+                let mut connection = client.acquire(&address).await?;
+                let groups = coordinated_by(&mut connection, require_stable).await;
+                client.release(connection, groups).map(|groups| (address, groups))
+            });
         }
+
+        // By address, so that the order of the responses does not matter.
+        let by_broker: BTreeMap<_, _> = running.join_all().await.into_iter().collect::<Result<_, Error>>()?;
+        let all: Groups = by_broker.into_values().flatten().collect();
         Ok(all.into_values().collect())
     }
 }
@@ -195,9 +203,11 @@ async fn read_offsets(
 ) -> Result<(), Error> {
     let request = offset_fetch::Request { require_stable, ..Default::default() };
     if connection.version(Api::OffsetFetch)? < FIRST_WITH_GROUPS {
-        for group in groups.values_mut() {
-            let request = offset_fetch::Request { group_id: group.id.as_str().into(), ..request.clone() };
-            let response = connection.call(&request).await?;
+        let of_group =
+            |id: &String| offset_fetch::Request { group_id: id.as_str().into(), ..request.clone() };
+        let requests: Vec<_> = groups.keys().map(of_group).collect();
+        let responses = connection.call_each(&requests).await?;
+        for (group, response) in groups.values_mut().zip(responses) {
             store_offsets(group, response.error_code, &response.topics)?;
         }
         return Ok(());

@@ -24,6 +24,9 @@ pub(crate) const RESPONSE_BYTES_MAX: usize = 128 << 20;
 /// The topics or groups in one request. The configuration of a topic takes about 2 KB.
 pub(crate) const NAMES_PER_REQUEST: usize = 200;
 
+/// Small requests that are sent on one connection before their responses are read. They fit into the socket's buffers.
+pub(crate) const PIPELINED_REQUESTS: usize = 50;
+
 /// The pauses before a request is repeated. They cover an election; the caller decides about longer outages.
 pub(crate) const RETRY_PAUSES: [Duration; 4] = [
     Duration::from_millis(100),

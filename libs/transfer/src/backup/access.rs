@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::limits::ITEMS_PER_REQUEST;
 use super::{CreateOptions, Error};
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 const RESOURCES: [Resource; 4] =
     [Resource::Topic, Resource::Group, Resource::Cluster, Resource::TransactionalId];
@@ -241,25 +242,37 @@ impl Missing {
     }
 
     pub(super) async fn restore(&self, admin: &Admin) -> Result<(), Error> {
-        for user in &self.users {
-            let builder = admin
-                .user(&user.name)
-                .admin(user.admin)
-                .certificate_subjects(user.certificate_subjects.clone())
-                .oidc_subjects(user.oidc_subjects.clone())
-                .quota(Quota::ProduceBytes, user.produce_bytes_per_second)
-                .quota(Quota::FetchBytes, user.fetch_bytes_per_second)
-                .quota(Quota::Requests, user.requests_per_second)
-                .quota(Quota::Connections, user.connections);
-            let credentials = self.passwords.get(&user.name).into_iter().flatten();
-            credentials.fold(builder, |builder, it| builder.credential(it)).create().await.map_err(failed)?;
-            for Key { id, kind, public_key: Base64(public_key), created_ms } in user.keys.clone() {
-                let key = UserKey { user: user.name.clone(), id, kind, public_key, created_ms };
-                admin.restore_user_key(&key).await.map_err(failed)?;
-            }
+        let (keyless, with_keys): (Vec<&User>, Vec<&User>) =
+            self.users.iter().partition(|user| user.keys.is_empty());
+        concurrently(SMALL_REQUESTS, keyless.into_iter().map(|user| self.create(admin, user))).await?;
+
+        // A resumed restore adds no keys to an existing user, so an interruption must not find several users unfinished.
+        for user in with_keys {
+            self.create(admin, user).await?;
         }
+
         for rules in self.acls.chunks(ITEMS_PER_REQUEST) {
             admin.alter_rules(&[], rules).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    async fn create(&self, admin: &Admin, user: &User) -> Result<(), Error> {
+        let builder = admin
+            .user(&user.name)
+            .admin(user.admin)
+            .certificate_subjects(user.certificate_subjects.clone())
+            .oidc_subjects(user.oidc_subjects.clone())
+            .quota(Quota::ProduceBytes, user.produce_bytes_per_second)
+            .quota(Quota::FetchBytes, user.fetch_bytes_per_second)
+            .quota(Quota::Requests, user.requests_per_second)
+            .quota(Quota::Connections, user.connections);
+        let credentials = self.passwords.get(&user.name).into_iter().flatten();
+        credentials.fold(builder, |builder, it| builder.credential(it)).create().await.map_err(failed)?;
+
+        for Key { id, kind, public_key: Base64(public_key), created_ms } in user.keys.clone() {
+            let key = UserKey { user: user.name.clone(), id, kind, public_key, created_ms };
+            admin.restore_user_key(&key).await.map_err(failed)?;
         }
         Ok(())
     }

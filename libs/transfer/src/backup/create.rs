@@ -21,7 +21,7 @@ use super::positions::{self, Blocked, Positions};
 use super::restore::SOURCE_PREFIX;
 use super::{Error, access, no_records, queues, schemas};
 use crate::migrate::Selection;
-use crate::tasks::{blocking, concurrently};
+use crate::tasks::{SMALL_REQUESTS, blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
 /// The prefix of the annotations with accepted losses. A restored topic has a gap there instead.
@@ -295,7 +295,7 @@ async fn describe(
 
 /// A deleted topic gets zeros here, and is left out when it is fetched.
 async fn add_bounds(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> {
-    for Source { entry, partitions, .. } in sources {
+    let requests = sources.iter_mut().map(|Source { entry, partitions, .. }| async move {
         for (spec, offsets) in
             [(OffsetSpec::Start, &mut entry.log_starts), (OffsetSpec::End, &mut entry.high_watermarks)]
         {
@@ -306,8 +306,9 @@ async fn add_bounds(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> 
             }
             offsets.resize(partitions.len(), 0);
         }
-    }
-    Ok(())
+        Ok(())
+    });
+    concurrently(SMALL_REQUESTS, requests).await.map(drop)
 }
 
 /// Copies all partitions.
@@ -326,9 +327,10 @@ async fn copy(
         return Ok(Copies { topics, warnings, ..Copies::default() });
     }
     let previous = previous.map(Manifest::by_id).unwrap_or_default();
+    let ids: Vec<_> = sources.iter().map(|source| (source.entry.name.as_str(), source.id)).collect();
     let mut jobs = Vec::new();
-    for Source { id, entry, moved_on_to, .. } in &sources {
-        let export = admin.export_from(&entry.name, *id);
+    for (Source { entry, moved_on_to, .. }, export) in sources.iter().zip(admin.export_from_each(&ids).await?)
+    {
         let mut before = previous.get(entry.id.as_str()).into_iter().flat_map(|topic| &topic.partitions);
         jobs.extend((0..).zip(&entry.high_watermarks).map(|(partition, target): (i32, _)| Job {
             export: export.clone(),

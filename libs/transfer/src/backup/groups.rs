@@ -11,10 +11,11 @@ use regex::bytes::RegexBuilder;
 
 use super::Error;
 use super::create::unless_deleted;
-use super::limits::{ITEMS_PER_REQUEST, POLL};
+use super::limits::{CONSUMERS, ITEMS_PER_REQUEST, POLL};
 use super::manifest::{GroupOffset, Groups};
 use super::rewind::TopicState;
 use crate::queues;
+use crate::tasks::concurrently;
 
 /// Repeats a request while coordinators are being elected, within the request timeout.
 pub(super) async fn with_retries<T, F: Future<Output = Result<T, caudal_client::Error>>>(
@@ -43,15 +44,23 @@ pub(super) async fn list(admin: &Admin) -> Result<BTreeSet<String>, caudal_clien
 
 /// The committed offsets of all topics.
 pub(super) async fn export(admin: &Admin) -> Result<BTreeMap<TopicId, Groups>, caudal_client::Error> {
+    let requests = list(admin).await?.into_iter().map(|group| async move {
+        let described = unless_deleted(admin.describe_group(&group).await)?;
+        let offsets = described.into_iter().flat_map(|it| it.partitions).filter_map(|it| {
+            let offset = it.committed.filter(|offset| *offset >= 0)?;
+            Some((
+                it.topic_id,
+                it.partition,
+                GroupOffset { offset, metadata: it.metadata, committed_ms: it.committed_ms },
+            ))
+        });
+        Ok::<_, caudal_client::Error>((group, offsets.collect::<Vec<_>>()))
+    });
+
     let mut topics: BTreeMap<TopicId, Groups> = BTreeMap::new();
-    for group in list(admin).await? {
-        let Some(described) = unless_deleted(admin.describe_group(&group).await)? else { continue };
-        for it in described.partitions {
-            if let Some(offset) = it.committed.filter(|offset| *offset >= 0) {
-                let offsets = topics.entry(it.topic_id).or_default().entry(group.clone()).or_default();
-                let committed = GroupOffset { offset, metadata: it.metadata, committed_ms: it.committed_ms };
-                offsets.insert(it.partition, committed);
-            }
+    for (group, offsets) in concurrently(CONSUMERS, requests).await? {
+        for (topic, partition, committed) in offsets {
+            topics.entry(topic).or_default().entry(group.clone()).or_default().insert(partition, committed);
         }
     }
     Ok(topics)
@@ -90,34 +99,42 @@ pub(super) async fn plan(
     let (admin, mut running) = (client.admin(), Vec::new());
     let queues: BTreeSet<String> =
         with_retries(client, || queues::list(&admin)).await?.into_iter().map(|it| it.queue.name).collect();
-    let (existing, mut planned) = (with_retries(client, || list(&admin)).await?, Vec::new());
-    for (name, mut group) in groups {
-        if queues.contains(name) {
-            warnings.push(format!("group {name:?} is not restored, because a queue has its name"));
-            continue;
-        }
-        if existing.contains(name)
-            && let Some(described) = group.describe(client).await?
-        {
-            // Only the members of a classic group know their subscriptions.
-            let may_subscribe = described.summary.kind == GroupKind::Classic && group.has_original_name;
-            if described.members.iter().any(|member| may_subscribe || group.is_read_by(member)) {
-                running.push(format!("{name:?}"));
-            }
-            group.replaced = group.conflicts(&described);
-            warnings.extend(group.replaced.iter().map(|topic| {
-                format!(
-                    "group {name:?} committed offsets for topic {topic:?} during the unfinished restore; those of \
-                     the backup replace them"
-                )
-            }));
-        }
+    let existing = with_retries(client, || list(&admin)).await?;
+    for (name, _) in groups.extract_if(.., |name, _| queues.contains(*name)) {
+        warnings.push(format!("group {name:?} is not restored, because a queue has its name"));
+    }
+
+    let existing = &existing;
+    let requests = groups.into_values().map(|mut group| async move {
+        let is_running = existing.contains(&group.name) && group.inspect(client).await?;
+        Ok::<_, Error>((group, is_running))
+    });
+    let mut planned = Vec::new();
+    for (group, is_running) in concurrently(CONSUMERS, requests).await? {
+        let name = &group.name;
+        running.extend(is_running.then(|| format!("{name:?}")));
+        warnings.extend(group.replaced.iter().map(|topic| {
+            format!(
+                "group {name:?} committed offsets for topic {topic:?} during the unfinished restore; those of \
+                 the backup replace them"
+            )
+        }));
         planned.push(group);
     }
     if running.is_empty() { Ok(planned) } else { Err(Error::Consuming { groups: running.join(", ") }) }
 }
 
 impl PlannedGroup {
+    /// Finds the offsets that must be replaced, and returns whether the group is running.
+    async fn inspect(&mut self, client: &Client) -> Result<bool, Error> {
+        let Some(described) = self.describe(client).await? else { return Ok(false) };
+        self.replaced = self.conflicts(&described);
+
+        // Only the members of a classic group know their subscriptions.
+        let may_subscribe = described.summary.kind == GroupKind::Classic && self.has_original_name;
+        Ok(described.members.iter().any(|member| may_subscribe || self.is_read_by(member)))
+    }
+
     /// Commits the offsets, and fails if a consumer may have chosen another position before.
     pub(super) async fn restore(&self, client: &Client) -> Result<(), Error> {
         let admin = client.admin();

@@ -36,6 +36,12 @@ pub(super) const BATCH_BYTES_MAX: usize = RESTORE_BYTES as usize;
 /// Topics, group offsets or ACLs in one request; the lowest of the broker's limits.
 pub(super) const ITEMS_PER_REQUEST: usize = 1_000;
 
+/// Groups or queues that are read or restored at a time. The description of one can have 20,000 partitions.
+pub(super) const CONSUMERS: usize = 16;
+
+/// Recovered partitions whose gaps are searched at a time. Each search may read one batch.
+pub(super) const GAP_SEARCHES: usize = 8;
+
 /// Records after the end of a restore to a point in time that are searched for earlier timestamps, for a warning.
 pub(super) const LOOKAHEAD_RECORDS: u32 = 10_000;
 

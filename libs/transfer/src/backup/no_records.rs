@@ -1,6 +1,7 @@
 //! Runs without records. Their tiered topics come from the remote store, and a restore gives those only their positions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use caudal_client::administration::topics::{OffsetSpec, TopicId};
 use caudal_client::{Admin, Client};
@@ -9,11 +10,13 @@ use super::Error;
 use super::directory::Backup;
 use super::groups::{self, with_retries};
 use super::history::History;
-use super::manifest::{Groups, Partition, Topic};
+use super::limits::GAP_SEARCHES;
+use super::manifest::{Partition, Topic};
 use super::queues::Queue;
 use super::restore::RestoredTopic;
 use super::rewind::TopicState;
 use crate::gaps;
+use crate::tasks::{SMALL_REQUESTS, concurrently, to_completion};
 
 /// Gives the topics of a new run empty partitions. Also returns warnings.
 pub(super) fn entries(mut topics: Vec<Topic>) -> (Vec<Topic>, Vec<String>) {
@@ -52,21 +55,26 @@ async fn why_missing(client: &Client, saved: &Topic) -> Error {
 }
 
 /// Producers may have written since the recovery, so the gap need not end at the partition's end.
-async fn skip_gap(
+async fn find_gap(
     admin: &Admin,
     topic: &str,
     id: TopicId,
-    groups: &mut Groups,
-) -> Result<(), caudal_client::Error> {
-    let export = admin.export_from(topic, id);
-    for partition in BTreeSet::from_iter(groups.values().flat_map(BTreeMap::keys).copied()) {
-        let recovered_end = admin.remote_offsets(topic, partition).await?.recovered_end;
-        let gap = recovered_end..gaps::skip(&export, partition, recovered_end).await?;
-        for saved in groups.values_mut().filter_map(|offsets| offsets.get_mut(&partition)) {
-            if gap.contains(&saved.offset) {
-                saved.offset = gap.end;
-            }
-        }
+    partition: i32,
+) -> Result<Range<i64>, caudal_client::Error> {
+    let recovered_end = admin.remote_offsets(topic, partition).await?.recovered_end;
+    Ok(recovered_end..gaps::skip(&admin.export_from(topic, id), partition, recovered_end).await?)
+}
+
+/// Gives a recovered topic the bounds that its partitions have in the cluster.
+async fn read_bounds(admin: &Admin, topic: &str, count: i32, state: &mut TopicState) -> Result<(), Error> {
+    // No record of a partition that was added after the run is finished.
+    state.partitions.resize(count.unsigned_abs() as usize, Default::default());
+
+    let partitions = Vec::from_iter(0..count);
+    let starts = admin.list_offsets(topic, &partitions, OffsetSpec::Start).await?;
+    let ends = admin.list_offsets(topic, &partitions, OffsetSpec::End).await?;
+    for ((extent, (_, start)), (_, end)) in state.partitions.iter_mut().zip(starts).zip(ends) {
+        (extent.start, extent.end) = (start?.offset.unwrap_or(0), end?.offset.unwrap_or(0));
     }
     Ok(())
 }
@@ -100,25 +108,29 @@ impl Recovered {
         if admin.describe_cluster().await?.cluster_id == history.latest.cluster_id {
             existing.clear();
         }
+
+        let mut pairs = Vec::new();
         for saved in history.latest.topics.iter().filter(|it| selected.contains_key(&it.name)) {
-            let topic = match existing.remove(&saved.id) {
-                Some(topic) => topic,
+            match existing.remove(&saved.id) {
+                Some(topic) => pairs.push((saved.name.as_str(), topic)),
                 None if saved.is_tiered() => return Err(why_missing(client, saved).await),
-                None => continue,
-            };
-            let Some(mut state) = TopicState::find(backup, history, &saved.name, &mut Vec::new()).await?
-            else {
-                continue;
-            };
-            // No record of a partition that was added after the run is finished.
-            state.partitions.resize(topic.partitions.unsigned_abs() as usize, Default::default());
-            let partitions = Vec::from_iter(0..topic.partitions);
-            let starts = admin.list_offsets(&topic.name, &partitions, OffsetSpec::Start).await?;
-            let ends = admin.list_offsets(&topic.name, &partitions, OffsetSpec::End).await?;
-            for ((extent, (_, start)), (_, end)) in state.partitions.iter_mut().zip(starts).zip(ends) {
-                (extent.start, extent.end) = (start?.offset.unwrap_or(0), end?.offset.unwrap_or(0));
+                None => {}
             }
-            recovered.originals.insert(saved.name.clone());
+        }
+
+        let found =
+            TopicState::find_all(backup, history, pairs.iter().map(|(original, _)| *original)).await?;
+        let admin = &admin;
+        let requests = pairs.into_iter().zip(found).filter_map(|((original, topic), (state, _))| {
+            let mut state = state?;
+            Some(async move {
+                read_bounds(admin, &topic.name, topic.partitions, &mut state)
+                    .await
+                    .map(|()| (original, topic, state))
+            })
+        });
+        for (original, topic, state) in concurrently(SMALL_REQUESTS, requests).await? {
+            recovered.originals.insert(original.to_owned());
             recovered.topics.insert(topic.name.clone(), (topic.id, topic.replicas));
             states.insert(topic.name, state);
         }
@@ -167,14 +179,29 @@ impl Recovered {
         states: &mut BTreeMap<String, TopicState>,
         warnings: &mut Vec<String>,
     ) {
-        for (name, state) in states.iter_mut().filter(|(_, state)| state.topic().is_tiered()) {
-            if let Some((id, _)) = self.topics.get(name)
-                && let Err(error) = skip_gap(&client.admin(), name, *id, &mut state.groups).await
+        let admin = &client.admin();
+        let mut searches = Vec::new();
+        for (name, (id, _)) in self.topics.iter().filter(|(name, _)| states[*name].topic().is_tiered()) {
+            for partition in
+                BTreeSet::from_iter(states[name].groups.values().flat_map(BTreeMap::keys).copied())
             {
-                warnings.push(format!(
+                searches.push(async move { (name, partition, find_gap(admin, name, *id, partition).await) });
+            }
+        }
+
+        let mut failed = BTreeSet::new();
+        for (name, partition, gap) in to_completion(GAP_SEARCHES, searches).await {
+            match gap {
+                Ok(gap) => {
+                    let groups = states.get_mut(name).into_iter().flat_map(|state| state.groups.values_mut());
+                    let saved = groups.filter_map(|offsets| offsets.get_mut(&partition));
+                    saved.filter(|it| gap.contains(&it.offset)).for_each(|it| it.offset = gap.end);
+                }
+                Err(error) if failed.insert(name) => warnings.push(format!(
                     "outside tools may overstate the consumer lag of topic {name:?} until its next record, because the gap in \
                      its offsets cannot be found: {error}"
-                ));
+                )),
+                Err(_) => {}
             }
         }
     }

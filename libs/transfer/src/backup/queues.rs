@@ -14,8 +14,10 @@ use serde::{Deserialize, Serialize};
 pub(super) use self::delayed::finish_moved_records;
 pub(super) use self::restore::{PlannedQueue, plan};
 use super::create::{MIGRATION_STATE, unless_deleted};
+use super::limits::CONSUMERS;
 use super::manifest::{Manifest, Topic};
 use crate::queues::{PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, list};
+use crate::tasks::concurrently;
 
 const PUSH_NO_WRAPPER: &str = "pubsub.push.no_wrapper";
 
@@ -190,18 +192,20 @@ pub(super) async fn export(
     admin: &Admin,
     selected: &BTreeMap<TopicId, String>,
 ) -> Result<(BTreeMap<String, Queue>, Vec<String>), caudal_client::Error> {
-    let (mut queues, mut warnings) = (BTreeMap::new(), Vec::new());
-    for QueueDescription { queue: listed, .. } in list(admin).await? {
-        warnings.extend(partly_selected(&listed, selected));
+    let requests = list(admin).await?.into_iter().map(|QueueDescription { queue: listed, .. }| async move {
+        let mut warnings = Vec::from_iter(partly_selected(&listed, selected));
         let is_wanted = listed.topics.iter().any(|topic| selected.contains_key(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted && let Some(description) = unless_deleted(admin.export_queue(&listed.name).await)? {
             let inexact = description.findings.iter().filter(|it| it.kind == "inexact_position");
             warnings.extend(inexact.map(|it| format!("queue {:?}: {}", listed.name, it.message)));
-            queues.insert(listed.name, entry(description));
+            return Ok((Some((listed.name, entry(description))), warnings));
         }
-    }
-    Ok((queues, warnings))
+        Ok::<_, caudal_client::Error>((None, warnings))
+    });
+
+    let (queues, warnings): (Vec<_>, Vec<_>) = concurrently(CONSUMERS, requests).await?.into_iter().unzip();
+    Ok((queues.into_iter().flatten().collect(), warnings.concat()))
 }
 
 /// A warning if a run has only some of the topics through which a queue forwards delayed records.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use caudal_client::Client;
-use caudal_client::administration::topics::{ConfigSource, TopicAlteration};
+use caudal_client::administration::topics::TopicAlteration;
 use tokio::sync::Semaphore;
 
 use super::Error;
@@ -14,16 +14,17 @@ use super::directory::Backup;
 use super::extent::Extent;
 use super::groups::{self, PlannedGroup};
 use super::history::History;
-use super::limits::RESTORE_BYTES;
+use super::limits::{CONSUMERS, RESTORE_BYTES};
 use super::no_records::{self, Recovered};
 use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
 use super::rewind::{self, TopicState};
 use super::schemas::PlannedSchemas;
-use crate::import::{self, Target, TargetSpec, TargetState};
+use crate::import::{self, Opened, Target, TargetSpec, TargetState};
+use crate::queues::with_timers;
 use crate::schemas::omit_settings;
-use crate::tasks::concurrently;
-use crate::tiering;
+use crate::tasks::{SMALL_REQUESTS, concurrently};
+use crate::{tiering, topics};
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -141,16 +142,14 @@ impl<'a> Restore<'a> {
     ) -> Result<Restore<'a>, Error> {
         let (admin, latest) = (client.admin(), &history.latest);
         let cluster = admin.describe_cluster().await?;
-        let brokers = admin.broker_addresses().await?.len();
         let (mut specs, mut warnings) = (Vec::new(), history.warnings(&options.topics, options.all_topics));
         let (recovered, mut topics) = Recovered::find(client, backup, history, &options.topics).await?;
-        for (original, name) in
-            options.topics.iter().filter(|(original, _)| !recovered.originals.contains(*original))
+        let originals = options.topics.keys().filter(|original| !recovered.originals.contains(*original));
+        for (spec, state) in
+            plan_topics(client, backup, history, options, originals.collect(), &mut warnings).await?
         {
-            let planned = plan_topic(client, backup, history, options, original, brokers, &mut warnings);
-            let Some((spec, state)) = planned.await? else { continue };
+            topics.insert(spec.name.clone(), state);
             specs.push(spec);
-            topics.insert(name.clone(), state);
         }
         let mut saved = rewind::positions(history, &mut topics, &mut warnings);
         if history.until.is_some() && options.queues != Queues::None {
@@ -221,13 +220,10 @@ impl<'a> Restore<'a> {
         self.schemas.import(self.client, false).await?;
         let memory = Arc::new(Semaphore::new(RESTORE_BYTES as usize));
         let mut tasks = Vec::new();
-        for spec in &self.specs {
-            let (target, state) = (Target::open(self.client, spec).await?, &self.topics[&spec.name]);
-            self.undo_broker_defaults(spec).await?;
-            if !state.annotations.is_empty() {
-                self.client.admin().annotate_topic(&spec.name, &state.annotations).await?;
-            }
-            let importers = target.importers(0..spec.partitions).await?;
+        let importers =
+            import::each_partition(&self.open_topics().await?, async |importer| Ok(importer)).await?;
+        for (spec, importers) in self.specs.iter().zip(importers) {
+            let state = &self.topics[&spec.name];
             for (importer, extent) in importers.into_iter().zip(&state.partitions) {
                 // Release 0.3 chose other records for the same run and time.
                 if importer.start() > extent.start {
@@ -244,74 +240,116 @@ impl<'a> Restore<'a> {
         }
         let tasks = tasks.into_iter().map(|(replay, importer)| replay.run(importer));
         concurrently(self.backup.restore_partitions(), tasks).await?;
-        for group in &self.groups {
-            group.restore(self.client).await?;
-        }
+        concurrently(CONSUMERS, self.groups.iter().map(|group| group.restore(self.client))).await?;
+
         // Users own queues.
-        self.missing.restore(&self.client.admin()).await?;
-        for queue in &self.queues {
-            queue.restore(&self.client.admin(), &self.topics).await?;
-        }
+        let admin = &self.client.admin();
+        self.missing.restore(admin).await?;
+        let queues = with_timers(&self.queues, |queue| &queue.name).into_iter().map(|related| async move {
+            for queue in related {
+                queue.restore(admin, &self.topics).await?;
+            }
+            Ok::<_, Error>(())
+        });
+        concurrently(CONSUMERS, queues).await?;
+
         let names: Vec<&str> = self.specs.iter().map(|spec| spec.name.as_str()).collect();
         Ok(import::finish(self.client, &names).await?)
     }
 
-    /// The cluster may have other defaults for new topics than the original one had, such as a shorter retention.
-    async fn undo_broker_defaults(&self, spec: &TargetSpec) -> Result<(), Error> {
+    /// Creates or resumes the topics, with their settings and annotations. Returns each with its number of partitions.
+    async fn open_topics(&self) -> Result<Vec<(Target, i32)>, Error> {
         let admin = self.client.admin();
-        let mut alteration = TopicAlteration::new(&spec.name);
-        for (_, described) in admin.describe_topics(&[&spec.name]).await? {
-            for config in
-                described?.configs.into_iter().filter(|config| config.source == ConfigSource::Broker)
+        let mut targets = Vec::new();
+        let mut alterations = Vec::new();
+        for (spec, opened) in self.specs.iter().zip(Target::open_all(self.client, &self.specs).await?) {
+            let Opened { target, broker_defaults, .. } = opened?;
+            targets.push((target, spec.partitions));
+            alterations.extend(self.undo_broker_defaults(&spec.name, broker_defaults));
+        }
+        topics::alter(&admin, &alterations).await?.into_iter().collect::<Result<(), _>>()?;
+
+        let annotated = self.specs.iter().map(|spec| (&spec.name, &self.topics[&spec.name].annotations));
+        let requests =
+            annotated.filter(|(_, it)| !it.is_empty()).map(|(name, it)| admin.annotate_topic(name, it));
+        concurrently(SMALL_REQUESTS, requests).await?;
+        Ok(targets)
+    }
+
+    /// The cluster may have other defaults for new topics than the original one had, such as a shorter retention.
+    fn undo_broker_defaults(
+        &self,
+        topic: &str,
+        defaults: BTreeMap<String, String>,
+    ) -> Option<TopicAlteration> {
+        let mut alteration = TopicAlteration::new(topic);
+        for (key, value) in defaults {
+            if let Some(original) = self.topics[topic].defaults().get(&key).filter(|it| **it != value)
+                && !tiering::is_setting(&key)
             {
-                if let Some(original) =
-                    self.topics[&spec.name].defaults().get(&config.key).filter(|it| **it != config.value)
-                    && !tiering::is_setting(&config.key)
-                {
-                    alteration.set.insert(config.key, original.clone());
-                }
+                alteration.set.insert(key, original.clone());
             }
         }
-        if !alteration.set.is_empty() {
-            admin
-                .alter_topics(vec![alteration], false)
-                .await?
-                .into_iter()
-                .try_for_each(|(_, it)| it.map(drop))?;
-        }
-        Ok(())
+        (!alteration.set.is_empty()).then_some(alteration)
     }
 }
 
-/// Checks a topic that the restore creates or resumes; `None` if it is left out.
-async fn plan_topic(
+/// Checks these topics of the backup, and returns those that the restore creates or resumes.
+async fn plan_topics(
     client: &Client,
     backup: &Backup,
     history: &History,
     options: &RestoreOptions,
-    original: &str,
-    brokers: usize,
+    originals: Vec<&String>,
     warnings: &mut Vec<String>,
-) -> Result<Option<(TargetSpec, TopicState)>, Error> {
-    let name = &options.topics[original];
-    let unfinished = match import::state(client, name).await? {
-        TargetState::Missing => None,
-        TargetState::Importing { source, .. } => Some(source),
-        TargetState::Writable if options.skip_existing => {
-            warnings.push(format!("topic {name:?} already exists, and is left as it is"));
-            return Ok(None);
+) -> Result<Vec<(TargetSpec, TopicState)>, Error> {
+    let names: Vec<&str> = originals.iter().map(|original| options.topics[*original].as_str()).collect();
+    let mut wanted = Vec::new();
+    for ((original, name), state) in
+        originals.into_iter().zip(&names).zip(import::states(client, &names).await?)
+    {
+        match state {
+            TargetState::Missing => wanted.push((original, *name, None)),
+            TargetState::Importing { source, .. } => wanted.push((original, *name, Some(source))),
+            TargetState::Writable if options.skip_existing => {
+                warnings.push(format!("topic {name:?} already exists, and is left as it is"));
+            }
+            TargetState::Writable => return Err(Error::Exists { topic: (*name).to_owned() }),
         }
-        TargetState::Writable => return Err(Error::Exists { topic: name.clone() }),
-    };
-    let Some(mut state) = TopicState::find(backup, history, original, warnings).await? else {
-        return Ok(None);
-    };
+    }
+
+    let brokers = client.admin().broker_addresses().await?.len();
+    let found =
+        TopicState::find_all(backup, history, wanted.iter().map(|(original, ..)| original.as_str())).await?;
+    let mut planned = Vec::new();
+    for ((_, name, unfinished), (state, own_warnings)) in wanted.into_iter().zip(found) {
+        warnings.extend(own_warnings);
+        let Some(mut state) = state else { continue };
+        let mut spec = specify(history, options, name, &mut state, unfinished, warnings)?;
+        fit(&mut spec, state.topic().replicas, brokers, warnings)?;
+        planned.push((spec, state));
+    }
+
+    let new: Vec<_> = planned.iter().map(|(spec, _)| spec.new_topic()).collect();
+    topics::validate(&client.admin(), &new).await?.into_iter().collect::<Result<(), _>>()?;
+    Ok(planned)
+}
+
+/// The topic that a restore needs. `unfinished` is its `import.source`, if it exists in import mode.
+fn specify(
+    history: &History,
+    options: &RestoreOptions,
+    name: &str,
+    state: &mut TopicState,
+    unfinished: Option<String>,
+    warnings: &mut Vec<String>,
+) -> Result<TargetSpec, Error> {
     if history.latest.no_records {
-        no_records::skip_records(&mut state, warnings);
+        no_records::skip_records(state, warnings);
     }
     let mut spec = TargetSpec {
-        name: name.clone(),
-        source: source(history, &state),
+        name: name.to_owned(),
+        source: source(history, state),
         partitions: i32::try_from(state.partitions.len()).unwrap_or(i32::MAX),
         replicas: options.replicas,
         config: state.settings(),
@@ -329,9 +367,7 @@ async fn plan_topic(
     }
     let omitted = tiering::select(&mut spec.config, options.tiered_storage);
     warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));
-    fit(&mut spec, state.topic().replicas, brokers, warnings)?;
-    validate(client, &spec).await?;
-    Ok(Some((spec, state)))
+    Ok(spec)
 }
 
 /// The value of `import.source`. It names everything that decides the restored records, so that two restores never mix.
@@ -346,15 +382,6 @@ pub(super) fn resume(source: &str) -> String {
         Some((_, flags)) => format!("--run {}", flags.replace(",until=", " --until ")),
         None => "the command that began it".to_owned(),
     }
-}
-
-/// Asks the cluster whether it accepts the topic's name, replication factor and settings.
-async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_client::Error> {
-    let options = caudal_client::administration::topics::CreateOptions::default()
-        .validate_only(true)
-        .if_not_exists(true);
-    let results = client.admin().create_topics(vec![spec.new_topic()], options).await?;
-    results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
 
 /// Gives a topic its replication factor. Only the user may lower it.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tokio::sync::Semaphore;
+
 use super::Error;
 use super::directory::Backup;
 use super::extent::Extent;
@@ -24,10 +26,25 @@ pub(super) struct TopicState {
 }
 
 impl TopicState {
-    /// `None` if no run has a topic of this name.
-    pub(super) async fn find(
+    /// For each name, its topic unless no run has one, and the warnings about it.
+    pub(super) async fn find_all(
         backup: &Backup,
         history: &History,
+        names: impl Iterator<Item = &str>,
+    ) -> Result<Vec<(Option<TopicState>, Vec<String>)>, Error> {
+        let readers = &Semaphore::new(READ_PARTITIONS);
+        let tasks = names.map(|name| async move {
+            let mut warnings = Vec::new();
+            let state = TopicState::find(backup, history, readers, name, &mut warnings).await?;
+            Ok((state, warnings))
+        });
+        concurrently(READ_PARTITIONS, tasks).await
+    }
+
+    async fn find(
+        backup: &Backup,
+        history: &History,
+        readers: &Semaphore,
         name: &str,
         warnings: &mut Vec<String>,
     ) -> Result<Option<TopicState>, Error> {
@@ -35,7 +52,7 @@ impl TopicState {
             [] => return Ok(None),
             [old @ [last], new, ..] if !history.is_later(&last.run) => {
                 // Older timestamps prove nothing, because a restore or a replay keeps them.
-                let successor = TopicState::read(backup, history, new).await?;
+                let successor = TopicState::read(backup, history, readers, new).await?;
                 let existed = successor.partitions.iter().any(|it| it.newest_ms > Some(last.run.time_ms));
                 let (before, after) = (last.run.run, new[0].run.run);
                 let choice = match existed {
@@ -48,10 +65,10 @@ impl TopicState {
                 warnings.push(format!(
                     "topic {name:?} was recreated between runs {before} and {after}: the new topic {choice}"
                 ));
-                if existed { successor } else { TopicState::read(backup, history, old).await? }
+                if existed { successor } else { TopicState::read(backup, history, readers, old).await? }
             }
             [versions, ..] => {
-                let state = TopicState::read(backup, history, versions).await?;
+                let state = TopicState::read(backup, history, readers, versions).await?;
                 warnings.extend(uncertainty(history, versions).map(|text| format!("topic {name:?}: {text}")));
                 if history.is_later(&versions[0].run)
                     && state.partitions.iter().all(|it| it.newest_ms.is_none())
@@ -71,11 +88,18 @@ impl TopicState {
         Ok(Some(state))
     }
 
-    async fn read(backup: &Backup, history: &History, versions: &[Version]) -> Result<TopicState, Error> {
+    /// `readers` limits the partitions of all topics that are read at a time.
+    async fn read(
+        backup: &Backup,
+        history: &History,
+        readers: &Semaphore,
+        versions: &[Version],
+    ) -> Result<TopicState, Error> {
         let last = &versions[versions.len() - 1];
-        let tasks = (0..).take(last.topic().partitions.len()).map(|partition| {
+        let tasks = (0..).take(last.topic().partitions.len()).map(|partition| async move {
+            let _turn = readers.acquire().await;
             let (backup, versions, until) = (backup.clone(), versions.to_vec(), history.until);
-            blocking(move || Extent::find(&backup, &versions, partition, until))
+            blocking(move || Extent::find(&backup, &versions, partition, until)).await
         });
         let mut partitions = concurrently(READ_PARTITIONS, tasks).await?;
         let is_rewound = last.run.run < history.run() || partitions.iter().any(|it| it.end < it.last_end);

@@ -15,6 +15,7 @@ use self::convert::Omitted;
 use super::Error;
 use super::limits::{ACLS_PER_REQUEST, CLUSTER_ACLS, CLUSTER_USERS};
 use crate::access::{self, EVERY_USER};
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 /// What copying the ACLs changes in the target.
 #[derive(Debug, Default)]
@@ -248,14 +249,18 @@ impl AclPlan {
             }
             Ok::<(), Error>(())
         };
-        for name in &self.new_users {
-            target.user(name).create().await.map_err(failed(format!("user {name:?}")))?;
-        }
+
+        let creations = self.new_users.iter().map(|name| async move {
+            target.user(name).create().await.map(drop).map_err(failed(format!("user {name:?}")))
+        });
+        concurrently(SMALL_REQUESTS, creations).await?;
         add(true).await?;
-        for name in &self.new_subjects {
+
+        let alterations = self.new_subjects.iter().map(|name| async move {
             let user = target.user(name).certificate_subjects(vec![name.clone()]);
-            user.alter().await.map_err(failed(format!("user {name:?}")))?;
-        }
+            user.alter().await.map(drop).map_err(failed(format!("user {name:?}")))
+        });
+        concurrently(SMALL_REQUESTS, alterations).await?;
         add(false).await
     }
 }

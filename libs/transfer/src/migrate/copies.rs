@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use caudal_client::administration::storage::TopicExport;
 use caudal_display::counted::counted;
 use caudal_transfer_kafka::{Offsets, Partition, Uuid};
 use tokio::task::JoinSet;
@@ -13,6 +14,7 @@ use super::partition::PartitionCopy;
 use super::plan::{Status, TopicPlan};
 use super::position::{Position, SharedPosition};
 use super::{Error, Event, Migration, Problem, Progress, TopicProgress};
+use crate::import::Target;
 use crate::tasks::joined;
 
 /// The source's offsets at one moment.
@@ -69,18 +71,34 @@ impl TopicCopy {
 pub(super) struct Copies(pub(super) BTreeMap<String, TopicCopy>);
 
 impl Copies {
-    /// Creates or updates a topic's copy, and starts its tasks in place of any earlier ones. With `until`, they stop at the last
-    /// stable offsets.
+    /// Creates or updates the copies of topics, and starts their tasks in place of any earlier ones. With `until`, they stop at the
+    /// last stable offsets. Returns one result for each topic.
     pub(super) async fn start(
         &mut self,
         migration: &Arc<Migration>,
-        plan: &TopicPlan,
+        plans: &[&TopicPlan],
         until: Option<&SourceOffsets>,
-    ) -> Result<(), Error> {
-        let (target, export) = migration.open(plan).await.map_err(|error| match error {
-            error if error.is_transient() => error,
-            error => plan.error(format!("cannot be created or updated: {error}")),
-        })?;
+    ) -> Vec<Result<(), Error>> {
+        let opened = plans.iter().zip(migration.open(plans).await);
+        let results = opened.map(|(plan, opened)| {
+            let (target, export) = opened.map_err(|error| match Error::from(error) {
+                error if error.is_transient() => error,
+                error => plan.error(format!("cannot be created or updated: {error}")),
+            })?;
+            self.spawn(migration, plan, &target, &export, until);
+            Ok(())
+        });
+        results.collect()
+    }
+
+    fn spawn(
+        &mut self,
+        migration: &Arc<Migration>,
+        plan: &TopicPlan,
+        target: &Target,
+        export: &TopicExport,
+        until: Option<&SourceOffsets>,
+    ) {
         let mut copy = TopicCopy {
             source_id: plan.id,
             started_ms: migration.now_ms(),
@@ -109,7 +127,6 @@ impl Copies {
                 migration.report(Event::Warning(format!("topic {}: {change}", plan.name)));
             }
         }
-        Ok(())
     }
 
     /// Waits until all tasks have ended, and reports progress meanwhile.

@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use caudal_client::administration::storage::IMPORT_SOURCE;
-use caudal_client::administration::topics::{CreateOptions, NewTopic};
-use caudal_transfer_kafka::Group;
+use caudal_transfer_kafka::{Group, Partition};
 
-use super::copies::SourceOffsets;
 use super::groups::capped;
 use super::limits::{COMPARISONS, FETCH_WAIT};
 use super::plan::{Status, TopicPlan, target_topics};
 use super::settings::Settings;
 use super::users::UserCopy;
 use super::{Error, Migration, SettingDifference, queues};
-use crate::tasks::concurrently;
+use crate::tasks::to_completion;
+use crate::topics;
 
 /// What would be copied.
 #[derive(Debug)]
@@ -56,6 +54,20 @@ pub struct TopicReport {
     pub error: Option<Error>,
 }
 
+impl TopicReport {
+    fn new(plan: &TopicPlan, offsets: i64) -> TopicReport {
+        TopicReport {
+            name: plan.name.clone(),
+            partitions: plan.partitions,
+            replicas: plan.replicas,
+            offsets,
+            resumes: plan.status == Status::Importing,
+            settings: plan.settings.clone(),
+            error: None,
+        }
+    }
+}
+
 /// What would happen to a group.
 #[derive(Debug)]
 pub struct GroupReport {
@@ -80,23 +92,7 @@ impl Migration {
         if plans.is_empty() {
             return Err(Error::NoTopics);
         }
-        let mut topics = BTreeMap::new();
-        for plan in plans {
-            let offsets = self.source_offsets(std::slice::from_ref(&plan)).await;
-            let spans =
-                offsets.iter().flatten().map(|(_, offsets)| offsets.high_watermark - offsets.log_start);
-            let span = spans.sum();
-            let error = match offsets {
-                Ok(offsets) => self.validate(&plan, offsets).await.err(),
-                Err(error) => Some(plan.error(format!("cannot be read: {error}"))),
-            };
-            let TopicPlan { name, partitions, replicas, settings, status, .. } = plan;
-            let resumes = status == Status::Importing;
-            topics.insert(
-                name.clone(),
-                TopicReport { name, partitions, replicas, offsets: span, resumes, settings, error },
-            );
-        }
+        let topics = self.check_topics(&plans).await?;
         let unlimited =
             |topic: &str, _| topics.get(topic).filter(|topic| topic.error.is_none()).map(|_| i64::MAX);
         let groups = self.source.groups_with_last_commits().await?;
@@ -131,31 +127,62 @@ impl Migration {
         (warnings, comparison.differences)
     }
 
-    /// Checks that the target accepts the topic, and that the source's oldest batches can be read.
-    async fn validate(&self, plan: &TopicPlan, offsets: SourceOffsets) -> Result<(), Error> {
-        plan.check()?;
-        if plan.status == Status::Missing {
-            let mut topic = NewTopic::new(&plan.name);
-            topic.configs.clone_from(&plan.settings.values);
-            let topic = topic.partitions(plan.partitions).replicas(plan.replicas);
-            let topics = vec![topic.config(IMPORT_SOURCE, plan.origin.to_string())];
-            let options = CreateOptions::default().validate_only(true);
-            for (_, result) in self.target.admin().create_topics(topics, options).await? {
-                result.map_err(|error| plan.error(format!("cannot be created: {error}")))?;
+    /// Checks that the target accepts the topics, and that the source's oldest batches can be read.
+    async fn check_topics(&self, plans: &[TopicPlan]) -> Result<BTreeMap<String, TopicReport>, Error> {
+        let unreadable = |plan: &TopicPlan, error: Error| plan.error(format!("cannot be read: {error}"));
+        let mut reports = BTreeMap::new();
+        let mut readable = Vec::new();
+        // The first error of each topic.
+        let mut errors = BTreeMap::new();
+        for (plan, offsets) in plans.iter().zip(self.offsets_by_topic(&Vec::from_iter(plans)).await) {
+            let spans =
+                offsets.iter().flatten().map(|(_, offsets)| offsets.high_watermark - offsets.log_start);
+            reports.insert(plan.name.clone(), TopicReport::new(plan, spans.sum()));
+            match offsets.map_err(|error| unreadable(plan, error)).and_then(|it| plan.check().map(|()| it)) {
+                Ok(offsets) => readable.push((plan, offsets)),
+                Err(error) => drop(errors.insert(plan.name.clone(), error)),
             }
         }
-        let not_empty = offsets.into_iter().filter(|(_, offsets)| offsets.log_start < offsets.last_stable);
-        let samples = not_empty.map(|(partition, offsets)| {
-            let (source, position) = (self.source.clone(), [(partition, offsets.log_start)]);
-            async move {
-                match source.fetch(&position, 1, FETCH_WAIT).await.pop().transpose().map_err(Error::from) {
-                    // Retention may have deleted the first batch meanwhile, or a leader may have changed.
-                    Err(error) if !error.is_transient() && !error.is_out_of_range() => Err(error),
-                    _ => Ok(()),
-                }
+
+        let missing = readable.iter().map(|(plan, _)| *plan).filter(|plan| plan.status == Status::Missing);
+        let new: Vec<_> = missing.clone().map(|plan| plan.spec().new_topic()).collect();
+        for (plan, result) in missing.zip(topics::validate(&self.target.admin(), &new).await?) {
+            errors.extend(
+                result
+                    .err()
+                    .map(|error| (plan.name.clone(), plan.error(format!("cannot be created: {error}")))),
+            );
+        }
+
+        let mut samples = Vec::new();
+        for (plan, offsets) in readable.into_iter().filter(|(plan, _)| !errors.contains_key(&plan.name)) {
+            for (partition, offsets) in offsets.into_iter().filter(|(_, it)| it.log_start < it.last_stable) {
+                samples.push(async move {
+                    self.sample(partition, offsets.log_start).await.err().map(|error| (plan, error))
+                });
             }
-        });
-        let sampled = concurrently(COMPARISONS, samples).await;
-        sampled.map(drop).map_err(|error| plan.error(format!("cannot be read: {error}")))
+        }
+        for (plan, error) in to_completion(COMPARISONS, samples).await.into_iter().flatten() {
+            errors.entry(plan.name.clone()).or_insert_with(|| unreadable(plan, error));
+        }
+
+        reports.iter_mut().for_each(|(name, report)| report.error = errors.remove(name));
+        Ok(reports)
+    }
+
+    /// Reads the batch at an offset.
+    async fn sample(&self, partition: Partition, offset: i64) -> Result<(), Error> {
+        match self
+            .source
+            .fetch(&[(partition, offset)], 1, FETCH_WAIT)
+            .await
+            .pop()
+            .transpose()
+            .map_err(Error::from)
+        {
+            // Retention may have deleted the first batch meanwhile, or a leader may have changed.
+            Err(error) if !error.is_transient() && !error.is_out_of_range() => Err(error),
+            _ => Ok(()),
+        }
     }
 }

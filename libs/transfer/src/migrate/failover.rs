@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::Client;
 
-use super::limits::REQUESTS;
 use super::plan::{migration_source, target_topics};
 use super::saved::{self, SavedStatus};
 use super::{
     Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues, schemas,
 };
 use crate::import::{self, Target};
-use crate::tasks::concurrently;
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 /// A failover that has not changed anything yet.
 pub struct Failover {
@@ -95,16 +94,20 @@ impl Failover {
     /// # Errors
     /// A partition of the target is unavailable. Repeating the failover is safe, but skips offsets again.
     pub async fn run(self, skip_offsets: u32) -> Result<(Cutover, Vec<Problem>), Error> {
+        let client = &self.client;
+        let requests = self.topics.iter().map(|(name, source, partitions)| async move {
+            Target::attach(client, name, source).await.map(|target| (target, *partitions))
+        });
+        let targets = concurrently(SMALL_REQUESTS, requests).await?;
+        let ends = import::each_partition(&targets, async |mut importer| {
+            importer.advance_to(importer.end() + i64::from(skip_offsets)).await?;
+            Ok(importer.end())
+        });
+
         let mut finished = Vec::new();
-        for (name, source, partitions) in self.topics {
-            let importers =
-                Target::attach(&self.client, &name, &source).await?.importers(0..partitions).await?;
-            let skips = importers.into_iter().map(|mut importer| async move {
-                importer.advance_to(importer.end() + i64::from(skip_offsets)).await?;
-                Ok::<_, Error>(importer.end())
-            });
+        for ((name, ..), ends) in self.topics.into_iter().zip(ends.await?) {
             let complete_ms = self.saved.get(&name).and_then(|status| status.complete_ms);
-            finished.push(FinishedTopic { name, complete_ms, ends: concurrently(REQUESTS, skips).await? });
+            finished.push(FinishedTopic { name, complete_ms, ends });
         }
         let problems = groups::skip_gaps(&self.client, &finished).await;
         let names: Vec<&str> = finished.iter().map(|topic| topic.name.as_str()).collect();

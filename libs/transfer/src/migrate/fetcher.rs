@@ -1,14 +1,16 @@
-//! Merges the fetches of all partitions into a few requests, within one memory budget.
+//! Merges the fetches and offset lookups of all partitions into a few requests, within one memory budget.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_transfer_kafka::{self as kafka, Fetched, Partition};
+use caudal_transfer_kafka::{self as kafka, Fetched, Offsets, Partition};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use super::Error;
-use super::limits::{EMPTY_FETCHES, FETCH_BYTES, FETCH_PARTITIONS, FETCH_WAIT, FETCHES, POLL_INTERVAL};
+use super::limits::{
+    EMPTY_FETCHES, FETCH_BYTES, FETCH_PARTITIONS, FETCH_WAIT, FETCHES, LOOKUPS, POLL_INTERVAL,
+};
 
 /// One partition's part of a response.
 pub(super) struct Delivery {
@@ -25,9 +27,15 @@ struct Request {
     reply: oneshot::Sender<Result<Delivery, kafka::Error>>,
 }
 
+struct Lookup {
+    partition: Partition,
+    reply: oneshot::Sender<Result<Offsets, kafka::Error>>,
+}
+
 /// Fetches for any number of tasks, in the order of their requests.
 pub(super) struct Fetcher {
     requests: mpsc::Sender<Request>,
+    lookups: mpsc::Sender<Lookup>,
     poll: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
@@ -37,7 +45,14 @@ impl Fetcher {
         let (requests, queue) = mpsc::channel(FETCH_PARTITIONS);
         let poll = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
-        tasks.spawn(dispatch(source, queue));
+        let fetch_from = source.clone();
+        let send = move |requests, share| fetch(fetch_from.clone(), requests, Arc::new(share));
+        tasks.spawn(dispatch(queue, FETCHES, |request: &Request| request.reply.is_closed(), send));
+
+        let (lookups, queue) = mpsc::channel(FETCH_PARTITIONS);
+        let send = move |lookups, turn| look_up(source.clone(), lookups, turn);
+        tasks.spawn(dispatch(queue, LOOKUPS, |lookup: &Lookup| lookup.reply.is_closed(), send));
+
         let notify = Arc::clone(&poll);
         tasks.spawn(async move {
             loop {
@@ -45,12 +60,19 @@ impl Fetcher {
                 notify.notify_waiters();
             }
         });
-        Fetcher { requests, poll, _tasks: tasks }
+        Fetcher { requests, lookups, poll, _tasks: tasks }
     }
 
     /// Waits for the next poll. All idle partitions wake together, so that they share requests.
     pub(super) async fn next_poll(&self) {
         self.poll.notified().await;
+    }
+
+    /// The bounds of a partition, from a request that is sent after this call has begun.
+    pub(super) async fn offsets(&self, partition: &Partition) -> Result<Offsets, Error> {
+        let (reply, response) = oneshot::channel();
+        drop(self.lookups.send(Lookup { partition: partition.clone(), reply }).await);
+        Ok(response.await.expect("invariant: every lookup gets a reply while the fetcher exists")?)
     }
 
     /// Fetches at an offset. The delivery is empty only if the source has no committed data there yet.
@@ -77,18 +99,34 @@ impl Fetcher {
     }
 }
 
-async fn dispatch(source: kafka::Client, mut queue: mpsc::Receiver<Request>) {
-    let budget = Arc::new(Semaphore::new(FETCHES));
-    let mut fetches = JoinSet::new();
+/// Sends the waiting requests together, whenever fewer than `limit` permits are in use.
+async fn dispatch<R, F: Future<Output = ()> + Send + 'static>(
+    mut queue: mpsc::Receiver<R>,
+    limit: usize,
+    is_cancelled: fn(&R) -> bool,
+    send: impl Fn(Vec<R>, OwnedSemaphorePermit) -> F,
+) {
+    let budget = Arc::new(Semaphore::new(limit));
+    let mut running = JoinSet::new();
     while let Ok(share) = Arc::clone(&budget).acquire_owned().await {
         let mut requests = Vec::new();
         if queue.recv_many(&mut requests, FETCH_PARTITIONS).await == 0 {
             return;
         }
         // A cancelled task's request could name the same partition as its successor's.
-        requests.retain(|request| !request.reply.is_closed());
-        while fetches.try_join_next().is_some() {}
-        fetches.spawn(fetch(source.clone(), requests, Arc::new(share)));
+        requests.retain(|request| !is_cancelled(request));
+        while running.try_join_next().is_some() {}
+        running.spawn(send(requests, share));
+    }
+}
+
+async fn look_up(source: kafka::Client, mut lookups: Vec<Lookup>, _turn: OwnedSemaphorePermit) {
+    // So that the request names each topic once.
+    lookups.sort_by(|a, b| a.partition.cmp(&b.partition));
+    let partitions: Vec<_> = lookups.iter().map(|lookup| lookup.partition.clone()).collect();
+
+    for (lookup, result) in lookups.into_iter().zip(source.offsets(&partitions).await) {
+        drop(lookup.reply.send(result));
     }
 }
 

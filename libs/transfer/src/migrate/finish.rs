@@ -7,7 +7,7 @@ use std::time::Duration;
 use caudal_client::administration::groups::{SeekTo, TopicPartitions};
 use caudal_client::administration::topics::OffsetSpec;
 
-use super::copies::{Copies, Ends};
+use super::copies::{Copies, Ends, SourceOffsets};
 use super::groups::{Difference, commit_all, differences, in_use};
 use super::plan::{Status, TargetTopics, TopicPlan, migration_source, target_topics};
 use super::queues::{self, QueueCopy};
@@ -16,6 +16,7 @@ use super::snapshot::Snapshot;
 use super::users::{self, UserCopy};
 use super::{Error, Event, LeftBehind, Migration, Problem, kinesis, saved};
 use crate::import::{self, Target};
+use crate::tasks::{SMALL_REQUESTS, concurrently, to_completion};
 
 /// The result of a cutover.
 #[derive(Debug)]
@@ -129,9 +130,8 @@ impl Migration {
 
     async fn copy_remainder(self: &Arc<Self>, plans: &[TopicPlan], source: &Snapshot) -> Result<Ends, Error> {
         let mut copies = Copies::default();
-        for plan in plans {
-            copies.start(self, plan, Some(&source.offsets)).await?;
-        }
+        let started = copies.start(self, &Vec::from_iter(plans), Some(&source.offsets)).await;
+        started.into_iter().collect::<Result<(), _>>()?;
         copies.wait(self).await;
         self.save_problems(copies.progress(self).problems).await;
         let ends = copies.ends(|_| true);
@@ -172,15 +172,17 @@ impl Migration {
         Ok(())
     }
 
-    /// Requires a copy of a topic. A writable one must look like the result of an interrupted cutover.
-    async fn check_plan(&self, plan: &TopicPlan) -> Result<(), Error> {
+    /// Requires a copy of a topic. A writable one must look like the result of an interrupted cutover, and only it has
+    /// the offsets of its `source`.
+    async fn check_plan(
+        &self,
+        plan: &TopicPlan,
+        source: Option<Result<SourceOffsets, Error>>,
+    ) -> Result<(), Error> {
         if plan.status == Status::Missing {
             return Err(plan.error("has not been copied: run `caudal migrate` first, or pass --exclude"));
         }
-        if plan.status != Status::Writable {
-            return plan.check();
-        }
-        let source = self.source_offsets(std::slice::from_ref(plan)).await?;
+        let Some(source) = source.transpose()? else { return plan.check() };
         let admin = self.target.admin();
         let partitions = admin.partitions(&plan.name).await?;
         let ends = admin.list_offsets(&plan.name, &partitions, OffsetSpec::End).await?;
@@ -191,17 +193,25 @@ impl Migration {
                 plan.error("is already writable in Caudal, and differs from the source: pass --exclude")
             );
         }
-        self.report(Event::Note(format!("topic {} is already writable", plan.name)));
         Ok(())
     }
 
     /// Names every selected topic that cannot be finished.
     async fn check_plans(&self, plans: &[TopicPlan], targets: &TargetTopics) -> Result<(), Error> {
         let (importing, mut errors, mut problems) = (self.importing(targets), Vec::new(), Vec::new());
-        for plan in plans {
-            if let Err(error) = self.check_plan(plan).await {
+        let is_writable = |plan: &TopicPlan| plan.status == Status::Writable;
+        let writable: Vec<_> = plans.iter().filter(|plan| is_writable(plan)).collect();
+        let mut offsets = self.offsets_by_topic(&writable).await.into_iter();
+        let checks = plans
+            .iter()
+            .map(|plan| self.check_plan(plan, is_writable(plan).then(|| offsets.next()).flatten()));
+
+        for (plan, result) in plans.iter().zip(to_completion(SMALL_REQUESTS, checks).await) {
+            if let Err(error) = result {
                 problems.extend(importing.get(&plan.name).map(|topic| Problem::stopped(topic, &error)));
                 errors.push(error);
+            } else if is_writable(plan) {
+                self.report(Event::Note(format!("topic {} is already writable", plan.name)));
             }
         }
         self.save_problems(problems).await;
@@ -219,12 +229,14 @@ impl Migration {
 
     /// Checks that the target has the snapshot's offsets, and that the source has not changed since it had the topics `names`.
     async fn compare(&self, plans: &[TopicPlan], before: &Snapshot, names: &[&str]) -> Result<(), Error> {
-        let mut copies = Vec::new();
-        for plan in plans {
-            let target = Target::attach(&self.target, &plan.name, &plan.origin.to_string()).await?;
-            let importers = target.importers(0..plan.partitions).await?;
-            copies.extend(plan.source_partitions().zip(importers.iter().map(|it| it.start()..it.end())));
-        }
+        let requests = plans.iter().map(|plan| async move {
+            let target = Target::attach(&self.target, &plan.name, &plan.origin.to_string()).await;
+            target.map(|target| (target, plan.partitions))
+        });
+        let targets = concurrently(SMALL_REQUESTS, requests).await?;
+        let bounds = import::each_partition(&targets, async |copy| Ok(copy.start()..copy.end())).await?;
+        let copies = plans.iter().flat_map(TopicPlan::source_partitions).zip(bounds.into_iter().flatten());
+
         let different = differences(&self.target, &before.groups).await?;
         let after = self.snapshot(plans).await?;
         before.check_unchanged(&after)?;

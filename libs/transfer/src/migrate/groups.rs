@@ -4,7 +4,6 @@ mod gap;
 mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use caudal_client::administration::groups::GroupDescription;
@@ -15,7 +14,7 @@ pub(super) use self::gap::skip_gaps;
 use super::copies::Ends;
 use super::limits::{OFFSETS_PER_COMMIT, RECOMMIT_INTERVAL, REQUESTS};
 use super::{Error, Migration, Problem, ProblemKind};
-use crate::tasks::concurrently;
+use crate::tasks::{concurrently, to_completion};
 
 /// A group's offsets and their metadata, by topic and partition.
 pub(super) type Commits = BTreeMap<(String, i32), (i64, String)>;
@@ -119,15 +118,11 @@ pub(super) async fn commit_all(
     target: &Client,
     groups: GroupCommits,
 ) -> Vec<(String, Result<Commits, Error>)> {
-    let requests = groups.into_iter().map(|(group, commits)| {
-        let target = target.clone();
-        async move {
-            let result = commit(&target, &group, &commits).await.map(|()| commits);
-            Ok::<_, Infallible>((group, result))
-        }
+    let requests = groups.into_iter().map(|(group, commits)| async move {
+        let result = commit(target, &group, &commits).await.map(|()| commits);
+        (group, result)
     });
-    let Ok(results) = concurrently(REQUESTS, requests).await;
-    results
+    to_completion(REQUESTS, requests).await
 }
 
 /// Fails if the group has committed other offsets in the target, which are never replaced.
@@ -180,16 +175,17 @@ fn consumed(group: &GroupDescription) -> impl Iterator<Item = &String> {
 /// An error for each of these groups whose members already read a copy. They chose their positions when they joined, and will
 /// commit them over the imported ones.
 pub(super) async fn in_use(target: &Client, groups: &GroupCommits) -> Result<Vec<Error>, Error> {
-    let mut errors = Vec::new();
-    for listed in target.admin().list_groups().await?.groups.into_iter().filter(|group| group.members > 0) {
+    let running = target.admin().list_groups().await?.groups.into_iter().filter(|group| group.members > 0);
+    let requests = running.map(|listed| async move {
         if let Some(commits) = groups.get(&listed.name).filter(|commits| !commits.is_empty())
             && let Some(group) = describe(target, &listed.name).await?
             && let Some(topic) = consumed(&group).find(|topic| commits.keys().any(|(it, _)| it == *topic))
         {
-            errors.push(Error::GroupInUse { group: listed.name, topic: topic.clone() });
+            return Ok(Some(Error::GroupInUse { group: listed.name, topic: topic.clone() }));
         }
-    }
-    Ok(errors)
+        Ok::<_, Error>(None)
+    });
+    Ok(concurrently(REQUESTS, requests).await?.into_iter().flatten().collect())
 }
 
 /// A problem for each group whose position in one of these topics is its own rather than the source's. The broker reveals that

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::Client;
 use caudal_client::administration::topics::OffsetSpec;
+use caudal_client::{Admin, Client};
 
 use super::limits::REQUESTS;
 use super::{Error, Problem, ProblemKind, groups, saved};
-use crate::tasks::concurrently;
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 /// A problem for each group that is past the log start in one of these topics, although no checkpoint has been copied for it.
 pub(super) async fn groups_ahead(
@@ -28,22 +28,20 @@ pub(super) async fn groups_ahead(
             Ok::<_, Error>((listed.name, group.map(|it| it.partitions).unwrap_or_default()))
         }
     });
-    let (mut starts, mut problems) = (BTreeMap::new(), Vec::new());
-    for (name, mut partitions) in concurrently(REQUESTS, requests).await? {
-        partitions.retain(|it| topics.contains(&it.topic));
-        let mut ahead = BTreeSet::new();
-        for partition in partitions {
-            let (topic, key) = (&partition.topic, (partition.topic.clone(), partition.partition));
-            if !starts.contains_key(&key) {
-                let indexes = admin.partitions(topic).await?;
-                for (index, start) in admin.list_offsets(topic, &indexes, OffsetSpec::Start).await? {
-                    starts.insert((topic.clone(), index), start?.offset);
-                }
-            }
-            if partition.committed > starts.get(&key).copied().flatten() {
-                ahead.insert(partition.topic);
-            }
-        }
+    let mut groups = concurrently(REQUESTS, requests).await?;
+    groups.iter_mut().for_each(|(_, partitions)| partitions.retain(|it| topics.contains(&it.topic)));
+    let read: BTreeSet<&str> =
+        groups.iter().flat_map(|(_, partitions)| partitions).map(|it| it.topic.as_str()).collect();
+    let starts = concurrently(SMALL_REQUESTS, read.iter().map(|topic| log_starts(&admin, topic))).await?;
+    let starts: BTreeMap<_, _> = read.into_iter().zip(starts).collect();
+
+    let mut problems = Vec::new();
+    for (name, partitions) in &groups {
+        let ahead: BTreeSet<&str> = partitions
+            .iter()
+            .filter(|it| it.committed > starts[it.topic.as_str()].get(&it.partition).copied().flatten())
+            .map(|it| it.topic.as_str())
+            .collect();
         if !ahead.is_empty() {
             let message = format!(
                 "group {name} may be ahead of its output, because release 0.3.0 copied offsets without waiting for \
@@ -55,4 +53,10 @@ pub(super) async fn groups_ahead(
         }
     }
     Ok(problems)
+}
+
+async fn log_starts(admin: &Admin, topic: &str) -> Result<BTreeMap<i32, Option<i64>>, Error> {
+    let partitions = admin.partitions(topic).await?;
+    let starts = admin.list_offsets(topic, &partitions, OffsetSpec::Start).await?;
+    starts.into_iter().map(|(partition, start)| Ok((partition, start?.offset))).collect()
 }

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::limits::REQUESTS;
 use super::plan::TopicPlan;
 use super::{Error, Migration, saved};
-use crate::tasks::concurrently;
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 /// The prefix of the Kinesis listener's annotations.
 const PREFIX: &str = "kinesis.";
@@ -41,7 +40,7 @@ pub(super) async fn copy(migration: &Migration, plans: Vec<&TopicPlan>) -> Resul
             Ok(result.map_err(|cause| Error::Kinesis { topic, cause }))
         });
     }
-    concurrently(REQUESTS, requests).await?.into_iter().collect()
+    concurrently(SMALL_REQUESTS, requests).await?.into_iter().collect()
 }
 
 /// What to set in the copy; an empty value is a removal. A topic that is a stream only in the target is left alone.

@@ -11,6 +11,9 @@ pub(super) const FETCHES: usize = 4;
 /// The partitions in one fetch, so that the cost of a request does not grow with the size of the cluster.
 pub(super) const FETCH_PARTITIONS: usize = 500;
 
+/// How many lookups of offsets are sent to the source at once, each for up to [`FETCH_PARTITIONS`] and on its own connection.
+pub(super) const LOOKUPS: usize = 4;
+
 /// How long the source may take to find records that are known to exist, for example in tiered storage.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 
@@ -35,7 +38,7 @@ pub(super) const COMPARED_OFFSETS: i64 = 16;
 /// How many partitions are compared or sampled at once. Each holds one batch in memory.
 pub(super) const COMPARISONS: usize = 4;
 
-/// How many requests about groups or offsets are sent at once. Each request to the source needs its own connection.
+/// How many requests about groups, queues or schemas are sent at once. Each request to a registry needs its own connection.
 pub(super) const REQUESTS: usize = 16;
 
 /// The offsets in one request to the target. With 4 KiB of metadata each, they still fit a request.

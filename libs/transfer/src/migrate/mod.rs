@@ -127,7 +127,7 @@ pub struct Migration {
     registry: Option<kafka::Registry>,
     target: Client,
     fetcher: Fetcher,
-    /// Limit how many partitions look up their offsets at once, and how many read their copy.
+    /// Limit how many partitions look up or trim their copy at once, and how many read their copy.
     lookups: Semaphore,
     comparisons: Semaphore,
     records: AtomicU64,
@@ -159,7 +159,7 @@ impl Migration {
             source,
             registry,
             target,
-            lookups: Semaphore::new(limits::REQUESTS),
+            lookups: Semaphore::new(crate::tasks::SMALL_REQUESTS),
             comparisons: Semaphore::new(limits::COMPARISONS),
             records: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
@@ -215,6 +215,21 @@ impl Migration {
     /// The source's offsets of all partitions of these topics.
     async fn source_offsets(&self, plans: &[plan::TopicPlan]) -> Result<copies::SourceOffsets, Error> {
         self.offsets_of(plans.iter().flat_map(plan::TopicPlan::source_partitions).collect()).await
+    }
+
+    /// The same for each topic on its own, so that an error affects only its topic.
+    async fn offsets_by_topic(
+        &self,
+        plans: &[&plan::TopicPlan],
+    ) -> Vec<Result<copies::SourceOffsets, Error>> {
+        let partitions: Vec<_> = plans.iter().flat_map(|plan| plan.source_partitions()).collect();
+        let mut results = self.source.offsets(&partitions).await.into_iter();
+        let of_topic = |plan: &&plan::TopicPlan| {
+            // All results of the topic are taken, even if the first is an error.
+            let own: Vec<_> = plan.source_partitions().zip(results.by_ref()).collect();
+            own.into_iter().map(|(partition, offsets)| Ok((partition, offsets?))).collect()
+        };
+        plans.iter().map(of_topic).collect()
     }
 
     async fn offsets_of(&self, partitions: Vec<Partition>) -> Result<copies::SourceOffsets, Error> {

@@ -160,10 +160,9 @@ impl PartitionCopy {
         let turn = migration.lookups.acquire().await;
         let importers = self.target.importers(partition.index..partition.index + 1).await?;
         let mut importer = importers.into_iter().next().expect("invariant: one importer for each partition");
-        let requested_ms = migration.now_ms();
-        let mut offsets = migration.source.offsets(std::slice::from_ref(&partition)).await;
-        let source = offsets.pop().expect("invariant: one result for each partition")?;
         drop(turn);
+        let requested_ms = migration.now_ms();
+        let source = migration.fetcher.offsets(&partition).await?;
         let end = importer.end();
         if end > source.high_watermark {
             return Err(Error::Truncated { partition, source_end: source.high_watermark, target_end: end });

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_client::Client;
 use caudal_client::administration::storage::{IMPORT_SOURCE, TopicExport};
 use caudal_client::administration::topics::{ConfigSource, TopicAlteration, TopicDescription};
-use caudal_client::{Client, ErrorKind};
 use caudal_transfer_kafka::{self as kafka, Partition, Uuid};
 
 use super::origin::Origin;
 use super::settings::{COPIED_IF_SET, Settings, is_current, replication_factor};
 use super::{Error, Migration, Selection};
-use crate::import::{Target, TargetSpec};
-use crate::schemas;
+use crate::import::{self, Target, TargetSpec};
+use crate::{schemas, topics};
 
 /// Every secured Caudal cluster has its own audit log, which Kafka clients see as an ordinary topic.
 const AUDIT_TOPIC: &str = "__audit";
@@ -52,18 +52,8 @@ pub(super) async fn target_topics(target: &Client, selection: &Selection) -> Res
     let listed = admin.list_topics(false).await?;
     let names: Vec<&str> =
         listed.iter().map(|topic| topic.name.as_str()).filter(|name| selection(name)).collect();
-    let mut topics = TargetTopics::new();
-    if names.is_empty() {
-        return Ok(topics);
-    }
-    for (name, description) in admin.describe_topics(&names).await? {
-        match description {
-            Ok(description) => drop(topics.insert(name, description)),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(topics)
+    let described = topics::describe(&admin, &names, |topic| (topic.name.clone(), topic)).await?;
+    Ok(described.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?)
 }
 
 /// The value of `import.source`, if the topic is in import mode.
@@ -131,24 +121,39 @@ impl Migration {
         Ok(plans.collect())
     }
 
-    /// Creates the copy of a topic, or updates its partitions and settings. Returns its writer and its reader.
-    pub(super) async fn open(&self, plan: &TopicPlan) -> Result<(Target, TopicExport), Error> {
-        let spec = TargetSpec {
-            name: plan.name.clone(),
-            source: plan.origin.to_string(),
-            partitions: plan.partitions,
-            replicas: Some(plan.replicas),
-            config: plan.settings.values.clone(),
-        };
-        let target = Target::open(&self.target, &spec).await?;
-        if let Some(alteration) = &plan.alteration {
-            for (_, result) in self.target.admin().alter_topics(vec![alteration.clone()], false).await? {
-                result?;
+    /// Creates the copies of topics, or updates their partitions and settings. Returns the writer and the reader of each.
+    pub(super) async fn open(
+        &self,
+        plans: &[&TopicPlan],
+    ) -> Vec<Result<(Target, TopicExport), import::Error>> {
+        self.try_open(plans).await.unwrap_or_else(|error| vec![Err(error); plans.len()])
+    }
+
+    /// The outer error means that an entire request failed.
+    async fn try_open(
+        &self,
+        plans: &[&TopicPlan],
+    ) -> Result<Vec<Result<(Target, TopicExport), import::Error>>, import::Error> {
+        let admin = self.target.admin();
+        let specs: Vec<_> = plans.iter().map(|plan| plan.spec()).collect();
+        let mut results = Target::open_all(&self.target, &specs).await?;
+
+        let opened = plans.iter().zip(&mut results).filter(|(_, result)| result.is_ok());
+        let (alterations, altered): (Vec<_>, Vec<_>) =
+            opened.filter_map(|(plan, result)| Some((plan.alteration.clone()?, result))).unzip();
+        for (result, outcome) in altered.into_iter().zip(topics::alter(&admin, &alterations).await?) {
+            if let Err(error) = outcome {
+                *result = Err(error.into());
             }
         }
-        let admin = self.target.admin();
-        let (_, copy) = admin.describe_topics(&[&plan.name]).await?.pop().ok_or(Error::CopyChanged)?;
-        Ok((target, admin.export_from(&plan.name, copy?.id)))
+
+        let ids = plans
+            .iter()
+            .zip(&results)
+            .filter_map(|(plan, it)| Some((plan.name.as_str(), it.as_ref().ok()?.id)));
+        let mut exports = admin.export_from_each(&ids.collect::<Vec<_>>()).await?.into_iter();
+        let mut next_export = || exports.next().expect("invariant: one reader for each open topic");
+        Ok(results.into_iter().map(|result| result.map(|opened| (opened.target, next_export()))).collect())
     }
 }
 
@@ -223,6 +228,17 @@ impl TopicPlan {
             }
         }
         (!alteration.set.is_empty() || !alteration.unset.is_empty()).then_some(alteration)
+    }
+
+    /// The topic that the copy needs.
+    pub(super) fn spec(&self) -> TargetSpec {
+        TargetSpec {
+            name: self.name.clone(),
+            source: self.origin.to_string(),
+            partitions: self.partitions,
+            replicas: Some(self.replicas),
+            config: self.settings.values.clone(),
+        }
     }
 
     /// Whether the settings of the existing copy differ from the source's.

@@ -20,8 +20,9 @@ use super::limits::REQUESTS;
 use super::{Error, Migration, Problem, ProblemKind, saved};
 use crate::queues::{
     OWNER_BLOCKED, PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, builder, list, with_owner,
+    with_timers,
 };
-use crate::tasks::concurrently;
+use crate::tasks::{concurrently, to_completion};
 
 /// The source's cluster id, a space, and the time at which the queue was created there.
 const ORIGIN: &str = "caudal.migrate.source";
@@ -69,17 +70,20 @@ impl QueueCopy {
             Ok(listed) => listed,
             Err(error) => return vec![error.into()],
         };
+        let mut deleted = Vec::new();
         for copy in listed {
             let queue = &copy.queue;
             let is_deleted = is_copy_from(queue, &migration.source_id)
                 && topics(queue).into_iter().all(|topic| (migration.options.selection)(topic))
                 && source.origins.get(&queue.name) != queue.annotations.get(ORIGIN);
-            if !is_deleted {
+            if is_deleted {
+                deleted.push(copy.queue.name);
+            } else {
                 copies.insert(queue.name.clone(), copy);
-            } else if let Err(error) = admin.delete_queue(&queue.name, false).await {
-                errors.push(rejection(&queue.name, format!("cannot be deleted: {error}")));
             }
         }
+        errors.extend(delete_all(&admin, deleted).await);
+
         let (mut before, mut requests) = (std::mem::take(&mut self.seeks), Vec::new());
         for (name, original) in &source.selected {
             let copy = copies.remove(name);
@@ -99,11 +103,10 @@ impl QueueCopy {
             let (target, original) = (migration.target.clone(), original.clone());
             requests.push(async move {
                 let result = apply(&target, &original, copy.map(|copy| copy.queue), has_moved).await;
-                Ok::<_, std::convert::Infallible>((original.queue.name, result.map(|()| seek)))
+                (original.queue.name, result.map(|()| seek))
             });
         }
-        let Ok(results) = concurrently(REQUESTS, requests).await;
-        for (name, result) in results {
+        for (name, result) in to_completion(REQUESTS, requests).await {
             match result {
                 Ok(seek) => drop(self.seeks.insert(name, seek)),
                 Err(error) => errors.push(rejection(&name, format!("cannot be copied: {error}"))),
@@ -111,6 +114,20 @@ impl QueueCopy {
         }
         errors
     }
+}
+
+/// Returns the errors.
+async fn delete_all(admin: &Admin, names: Vec<String>) -> Vec<Error> {
+    let requests = with_timers(names, String::as_str).into_iter().map(|related| async move {
+        let mut errors = Vec::new();
+        for name in related {
+            if let Err(error) = admin.delete_queue(&name, false).await {
+                errors.push(rejection(&name, format!("cannot be deleted: {error}")));
+            }
+        }
+        errors
+    });
+    to_completion(REQUESTS, requests).await.into_iter().flatten().collect()
 }
 
 /// Whether a queue of the source belongs to the topics that are copied. Fails if it does, but cannot be copied.

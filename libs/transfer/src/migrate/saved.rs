@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_client::Client;
 use serde::{Deserialize, Serialize};
 
-use super::limits::{REQUESTS, SAVED_PROBLEM_BYTES, STATUS_AGE_MS};
+use super::limits::{SAVED_PROBLEM_BYTES, STATUS_AGE_MS};
 use super::{Error, Migration, Problem, ProblemKind, Progress};
 use crate::import::{self, TargetState};
-use crate::tasks::concurrently;
+use crate::tasks::{SMALL_REQUESTS, concurrently};
 
 const STATUS: &str = "caudal.migrate.status";
 
@@ -104,7 +104,7 @@ async fn write(target: &Client, changed: Vec<(String, SavedStatus)>) -> Result<(
         let target = target.clone();
         async move { annotate(&target, &topic, STATUS, &status).await }
     });
-    concurrently(REQUESTS, requests).await.map(drop)
+    concurrently(SMALL_REQUESTS, requests).await.map(drop)
 }
 
 /// Sets an annotation, unless the topic has been finished or deleted meanwhile.
@@ -133,7 +133,7 @@ pub(super) async fn remove(target: &Client, topics: &[&str]) {
         let removals = BTreeMap::from([STATUS, USERS].map(|name| (name.to_owned(), String::new())));
         async move { admin.annotate_topic(&topic, &removals).await }
     });
-    drop(concurrently(REQUESTS, requests).await);
+    drop(concurrently(SMALL_REQUESTS, requests).await);
 }
 
 /// The problems that fit into an annotation, and a count of the rest.

@@ -83,31 +83,49 @@ impl Standby {
         self.copies.0.retain(|name, _| exists(name));
         self.rejected.retain(|name, _| exists(name));
         self.orphans = self.importing.iter().filter(|name| !exists(name)).map(|name| orphan(name)).collect();
+
+        let mut starting = Vec::new();
         for plan in plans {
-            match self.update_topic(plan, until).await {
-                Ok(()) => drop(self.rejected.remove(&plan.name)),
-                Err(error) if error.is_transient() && until.is_none() => return Err(error),
+            match self.must_start(plan) {
+                Ok(true) => starting.push(plan),
+                Ok(false) => drop(self.rejected.remove(&plan.name)),
                 Err(error) => drop(self.rejected.insert(plan.name.clone(), error)),
             }
         }
+        self.start(&starting, until).await?;
+
         let copied = plans.iter().filter(|plan| self.copies.0.contains_key(&plan.name)).collect();
         self.kinesis_error = kinesis::copy(&self.migration, copied).await.err();
         Ok(())
     }
 
-    async fn update_topic(&mut self, plan: &TopicPlan, until: Option<&SourceOffsets>) -> Result<(), Error> {
+    /// Whether a topic needs new tasks. Stops those of a copy that is gone.
+    fn must_start(&mut self, plan: &TopicPlan) -> Result<bool, Error> {
         let is_finished = plan.status == Status::Writable && self.finished.contains_key(&plan.name);
         if is_finished || self.copies.0.get(&plan.name).is_some_and(|copy| copy.matches(plan)) {
-            return Ok(());
+            return Ok(false);
         }
         if plan.status != Status::Importing {
             self.copies.0.remove(&plan.name);
         }
-        plan.check()?;
-        self.copies.start(&self.migration, plan, until).await?;
-        self.importing.insert(plan.name.clone());
-        self.consumers.groups.forget();
-        Ok(())
+        plan.check().map(|()| true)
+    }
+
+    /// A follower gets the first transient error, and tries those topics again. Any other error rejects its topic.
+    async fn start(&mut self, plans: &[&TopicPlan], until: Option<&SourceOffsets>) -> Result<(), Error> {
+        let mut outcome = Ok(());
+        for (plan, result) in plans.iter().zip(self.copies.start(&self.migration, plans, until).await) {
+            match result {
+                Ok(()) => {
+                    self.rejected.remove(&plan.name);
+                    self.importing.insert(plan.name.clone());
+                    self.consumers.groups.forget();
+                }
+                Err(error) if error.is_transient() && until.is_none() => outcome = outcome.and(Err(error)),
+                Err(error) => drop(self.rejected.insert(plan.name.clone(), error)),
+            }
+        }
+        outcome
     }
 
     /// Copies users and ACLs, if that is requested and due.

@@ -14,6 +14,7 @@ use self::account::Account;
 use super::limits::{ACLS_PER_REQUEST, SAVED_USER_BYTES, USERS_INTERVAL};
 use super::{Error, Event, Migration, saved};
 use crate::access::EVERY_USER;
+use crate::tasks::{SMALL_REQUESTS, to_completion};
 
 /// The users of one cluster by name, and its ACLs.
 pub(super) struct Access {
@@ -102,27 +103,53 @@ impl UserCopy {
         }
         let (admin, mut errors) = (migration.target.admin(), Vec::new());
         errors.extend(self.save(migration, importing).await.err());
-        for name in &self.followed {
-            let Some(copy) = target.accounts.get(name) else { continue };
-            let result = match source.accounts.get(name).filter(|original| copy.can_become(original)) {
-                Some(original) => original.replace(&admin, copy).await,
-                None => admin.delete_user(name).await.map(|()| {
-                    migration.report(Event::Note(format!("deleted user {name:?}")));
-                    target.accounts.remove(name);
-                    target.acls.retain(|acl| acl.user != *name);
-                }),
-            };
-            errors.extend(result.map_err(failed(format!("user {name:?}"))).err());
-        }
+        errors.extend(self.change_existing(migration, &source, &mut target).await);
+
         // Subjects are unique, so they are added after their previous users have lost them.
-        for (name, original) in source.accounts.iter().filter(|(name, _)| self.followed.contains(*name)) {
-            let result = original.complete(&admin, target.accounts.get(name)).await;
-            errors.extend(result.map_err(failed(format!("user {name:?}"))).err());
-        }
+        let followed = source.accounts.iter().filter(|(name, _)| self.followed.contains(*name));
+        let requests = followed.map(|(name, original)| {
+            let request = original.complete(&admin, target.accounts.get(name));
+            async move { request.await.map_err(failed(format!("user {name:?}"))).err() }
+        });
+        errors.extend(to_completion(SMALL_REQUESTS, requests).await.into_iter().flatten());
+
         errors.extend(self.copy_acls(&admin, &source, &target).await.map_err(failed("ACLs")).err());
         self.followed.retain(|name| source.accounts.contains_key(name) || target.accounts.contains_key(name));
         errors.extend(self.save(migration, importing).await.err());
         Ok(errors)
+    }
+
+    /// Changes or deletes the followed users of the target, and removes the deleted ones from `target`. Returns the errors.
+    async fn change_existing(
+        &self,
+        migration: &Migration,
+        source: &Access,
+        target: &mut Access,
+    ) -> Vec<Error> {
+        let admin = &migration.target.admin();
+        let existing = self.followed.iter().filter_map(|name| Some((name, target.accounts.get(name)?)));
+        let requests = existing.map(|(name, copy)| async move {
+            let is_deleted = match source.accounts.get(name).filter(|original| copy.can_become(original)) {
+                Some(original) => original.replace(admin, copy).await.map(|()| false),
+                None => admin.delete_user(name).await.map(|()| true),
+            };
+            (name, is_deleted)
+        });
+        let results = to_completion(SMALL_REQUESTS, requests).await;
+
+        let mut errors = Vec::new();
+        for (name, is_deleted) in results {
+            match is_deleted {
+                Ok(false) => {}
+                Ok(true) => {
+                    migration.report(Event::Note(format!("deleted user {name:?}")));
+                    target.accounts.remove(name);
+                    target.acls.retain(|acl| acl.user != *name);
+                }
+                Err(cause) => errors.push(failed(format!("user {name:?}"))(cause)),
+            }
+        }
+        errors
     }
 
     /// Reads the source and the target, and decides which users are followed. `None` unless users are copied.

@@ -1,7 +1,5 @@
 //! Safe offsets for groups that are held back. Without an offset inside the log, a Kafka consumer starts at the end by default.
 
-use std::convert::Infallible;
-
 use caudal_client::Client;
 use caudal_transfer_kafka::Group;
 
@@ -9,7 +7,7 @@ use super::{Commits, GroupCopy, capped, describe, group_error, import};
 use crate::migrate::copies::Ends;
 use crate::migrate::limits::REQUESTS;
 use crate::migrate::{Error, Migration};
-use crate::tasks::concurrently;
+use crate::tasks::to_completion;
 
 impl GroupCopy {
     /// Commits the log start wherever the source has an offset, and the target has none or an earlier one. Returns the errors.
@@ -33,11 +31,10 @@ impl GroupCopy {
             let (target, id) = (migration.target.clone(), group.id.clone());
             requests.push(async move {
                 let result = raise(&target, &id, commits.clone()).await;
-                Ok::<_, Infallible>(result.map(|()| (id, commits)))
+                result.map(|()| (id, commits))
             });
         }
-        let Ok(results) = concurrently(REQUESTS, requests).await;
-        for result in results {
+        for result in to_completion(REQUESTS, requests).await {
             match result {
                 Ok((id, commits)) => {
                     if let Some(sent) = self.sent.get_mut(&id) {

@@ -5,8 +5,10 @@ use caudal_client::administration::queues::{Queue, QueueOffset};
 
 use super::{ORIGIN, QueueCopy, SourceQueue, SourceQueues, apply, check, rejection, topics};
 use crate::migrate::copies::Ends;
+use crate::migrate::limits::REQUESTS;
 use crate::migrate::{Error, Migration};
-use crate::queues::list;
+use crate::queues::{list, with_timers};
+use crate::tasks::to_completion;
 
 impl QueueCopy {
     /// Adds the queues, and the topics of queues, that the target lacks. They begin at the log start. Returns the errors.
@@ -21,6 +23,7 @@ impl QueueCopy {
             Err(error) => return vec![error.into()],
         };
         let mut errors = Vec::new();
+        let mut missing = Vec::new();
         for (name, original) in &source.selected {
             let existing = listed.iter().find(|it| it.queue.name == *name);
             let copy = existing.map(|it| &it.queue);
@@ -33,11 +36,22 @@ impl QueueCopy {
                 check(&original.queue, existing, &migration.source_id, |topic| starts.contains(topic));
             if is_copied.map_err(|error| errors.push(error)).unwrap_or(false) {
                 self.seeks.remove(name);
-                if let Err(error) = create(&migration.target, original.clone(), copy.cloned()).await {
-                    errors.push(rejection(name, format!("cannot be copied: {error}")));
-                }
+                missing.push((original, copy));
             }
         }
+
+        let requests = with_timers(missing, |(original, _)| &original.queue.name).into_iter().map(
+            |related| async move {
+                let mut errors = Vec::new();
+                for (original, copy) in related {
+                    if let Err(error) = create(&migration.target, original.clone(), copy.cloned()).await {
+                        errors.push(rejection(&original.queue.name, format!("cannot be copied: {error}")));
+                    }
+                }
+                errors
+            },
+        );
+        errors.extend(to_completion(REQUESTS, requests).await.into_iter().flatten());
         errors
     }
 }

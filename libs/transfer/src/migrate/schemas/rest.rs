@@ -1,7 +1,6 @@
 //! Reads a registry through the part of Confluent's REST API that all its implementations have.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use caudal_client::SchemaDefinition;
@@ -13,6 +12,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
 use crate::migrate::Migration;
 use crate::migrate::limits::{REGISTRY_BYTES_MAX, REQUESTS};
@@ -41,10 +41,11 @@ struct Config {
 }
 
 /// Reads the registry once.
-#[derive(Clone)]
 struct Reader {
     registry: Registry,
-    bytes: Arc<AtomicUsize>,
+    bytes: AtomicUsize,
+    /// Limits the requests for all subjects and versions.
+    turns: Semaphore,
 }
 
 /// Modes are left out, because operators make a registry read-only in order to migrate it.
@@ -52,7 +53,8 @@ pub(super) async fn export(
     migration: &Migration,
     registry: &Registry,
 ) -> Result<SchemaExport, RegistryError> {
-    let reader = Reader { registry: registry.clone(), bytes: Arc::default() };
+    let reader =
+        Reader { registry: registry.clone(), bytes: AtomicUsize::new(0), turns: Semaphore::new(REQUESTS) };
     let listed = reader.get("/subjects?deleted=true").await?;
     let mut names: BTreeSet<String> =
         listed.ok_or_else(|| registry.unexpected("/subjects", "404 Not Found"))?;
@@ -61,7 +63,7 @@ pub(super) async fn export(
     }
     let mut export = SchemaExport { settings: reader.settings("/config").await?, ..SchemaExport::default() };
     let mut schemas = BTreeMap::new();
-    let tasks: Vec<_> = names.into_iter().map(|name| reader.clone().subject(name)).collect();
+    let tasks: Vec<_> = names.into_iter().map(|name| reader.subject(name)).collect();
     for (subject, versions) in concurrently(REQUESTS, tasks).await? {
         if versions.iter().any(|version| version.rule_set.is_some()) {
             migration.warn_once(format!(
@@ -79,6 +81,7 @@ pub(super) async fn export(
 
 impl Reader {
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RegistryError> {
+        let _turn = self.turns.acquire().await;
         let Some(body) = self.registry.get(path).await? else { return Ok(None) };
         if self.bytes.fetch_add(body.len(), Ordering::Relaxed) > REGISTRY_BYTES_MAX {
             return Err(self
@@ -95,23 +98,27 @@ impl Reader {
         Ok(SchemaSettings { compatibility: compatibility_level, normalize, mode: None })
     }
 
-    async fn subject(self, name: String) -> Result<(SchemaSubject, Vec<Version>), RegistryError> {
+    async fn subject(&self, name: String) -> Result<(SchemaSubject, Vec<Version>), RegistryError> {
         let encoded = utf8_percent_encode(&name, ESCAPED).to_string();
         let path = format!("/subjects/{encoded}/versions");
         // In this order, a version that is registered meanwhile does not look deleted.
         let all: BTreeSet<i32> = self.listed(&format!("{path}?deleted=true")).await?;
         let live: BTreeSet<i32> = self.get(&path).await?.unwrap_or_default();
-        let (mut versions, mut schemas) = (Vec::new(), Vec::new());
-        for version in &all | &live {
-            let schema: Version = self.listed(&format!("{path}/{version}?deleted=true")).await?;
-            versions.push(SchemaVersion {
-                version,
-                id: schema.id,
-                deleted: !live.contains(&version),
-                format: String::new(),
-            });
-            schemas.push(schema);
-        }
+
+        let numbers = &all | &live;
+        let path = &path;
+        let requests = numbers
+            .iter()
+            .map(|version| async move { self.listed(&format!("{path}/{version}?deleted=true")).await });
+        let schemas: Vec<Version> = concurrently(REQUESTS, requests).await?;
+        let versions = numbers.iter().zip(&schemas).map(|(&version, schema)| SchemaVersion {
+            version,
+            id: schema.id,
+            deleted: !live.contains(&version),
+            format: String::new(),
+        });
+        let versions = versions.collect();
+
         let settings = self.settings(&format!("/config/{encoded}")).await?;
         Ok((SchemaSubject { name, versions, settings }, schemas))
     }
