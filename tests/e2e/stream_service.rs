@@ -4,6 +4,7 @@ mod consume;
 mod endings;
 mod limits;
 mod publish;
+mod publish_stream;
 mod transport;
 
 use caudal_harness::{Broker, Fixture, wait};

@@ -6,14 +6,15 @@ import os
 import re
 import shutil
 import signal
+import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
 import pytest
-from caudal.v1 import queue_pb2_grpc, stream_pb2, stream_pb2_grpc
+from caudal.v1 import queue_pb2, queue_pb2_grpc, stream_pb2, stream_pb2_grpc
 
 from tests.testbed import PATIENCE, Broker, free_ports
 from tests.dev.pages import ROOT, block, blocks, replace
@@ -316,6 +317,67 @@ def test_no_buffered_record_is_handled_after_the_stream_has_ended(faulty: Projec
         assert consumer.exit_code() == 1
         assert "status INTERNAL" in consumer.log() and "status DATA_LOSS" in consumer.log()
         assert len(consumer.output().splitlines()) < 400
+
+
+def test_a_stream_stores_each_record_once(project: Project, broker: Broker) -> None:
+    if project.language != "python":
+        return
+
+    for output in ("1000 stored, 0 stored earlier\n", "0 stored, 1000 stored earlier\n"):
+        with project.start("stream", broker.address) as publisher:
+            assert (publisher.exit_code(), publisher.output()) == (0, output), publisher.log()
+    assert broker.must("consume", "shipments", "-e").decode().split() == ["labeled"] * 1000
+
+
+def test_a_stream_sends_exactly_its_unanswered_records_again(project: Project) -> None:
+    if project.language != "python":
+        return
+
+    answered: list[str] = []
+    failures = [150, 420]
+
+    def publish(requests: Iterator[stream_pb2.PublishRequest], context: grpc.ServicerContext) -> Iterator[stream_pb2.PublishResponse]:
+        for request in requests:
+            if failures[:1] == [len(answered)]:
+                context.abort(grpc.StatusCode.UNAVAILABLE, f"the mock has failed after {failures.pop(0)} records")
+            answered.extend(record.id for record in request.records)
+            yield stream_pb2.PublishResponse(positions=[{} for _ in request.records], ids_checked=True)
+
+    with mock_broker(PublishStream=publish) as address, project.start("stream", address) as publisher:
+        assert publisher.exit_code() == 0, publisher.log()
+    assert (answered, failures) == ([f"label-{number}" for number in range(1000)], [])
+
+
+def test_an_outcome_travels_with_the_next_receive_and_survives_failures_and_the_exit(project: Project) -> None:
+    """The second and third Receive fail, as does the first Settle. The worker is stopped during its third job."""
+    calls: list[tuple[str, list[int]]] = []
+    is_started = threading.Event()
+
+    def note(method: str, settlements: Iterable[queue_pb2.Settlement], context: grpc.ServicerContext) -> None:
+        calls.append((method, [it.first_offset for it in settlements if it.outcome == queue_pb2.OUTCOME_ACCEPT]))
+        if len(calls) in (2, 3, 4):
+            context.abort(grpc.StatusCode.UNAVAILABLE, "the mock has failed")
+
+    def receive(request: queue_pb2.ReceiveRequest, context: grpc.ServicerContext) -> queue_pb2.ReceiveResponse:
+        note("Receive", request.settlements, context)
+        if len(calls) == 7:
+            assert is_started.wait(PATIENCE)
+            worker.process.terminate()
+        record = {"offset": len(calls), "record": {"key": b"k", "value": b"v"}}
+        return queue_pb2.ReceiveResponse(leased=[{"records": [record]}], lease_ms=3_600_000)
+
+    def settle(request: queue_pb2.SettleRequest, context: grpc.ServicerContext) -> queue_pb2.SettleResponse:
+        note("Settle", request.settlements, context)
+        return queue_pb2.SettleResponse()
+
+    with mock_broker(Receive=receive, Settle=settle) as address, project.start("work", address) as worker:
+        is_started.set()
+        worker.wait_for("k v\n" * 3)
+        assert worker.exit_code() == 0, worker.log()
+
+    retries = [("Receive", [1]), ("Settle", [1])] * 2
+    assert calls[:7] == [("Receive", []), *retries, ("Receive", []), ("Receive", [6])]
+    assert calls[-1] == ("Settle", [len(calls) - 1])
 
 
 @pytest.mark.long

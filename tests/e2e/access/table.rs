@@ -94,6 +94,7 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
     let send = with!(v1::ProduceSend { sequence: 1_u64, topic: named(TOPIC), partition: 0, batch: record() });
     let sends = [Open(Default::default()), Send(send)]
         .map(|message| with!(v1::ProduceStreamRequest { message: message }));
+    let published = with!(v1::PublishRequest { topic: TOPIC, records: [v1::Record::default()] });
     let fetched = with!(v1::FetchItem { topic: named(TOPIC), partition: 0 });
     let scanned = with!(v1::ScanItem { topic: named(TOPIC), partition: 0 });
     let at = with!(v1::ListOffsetsItem {
@@ -104,7 +105,8 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
     let (new, altered) = (with!(v1::NewTopic { name: TOPIC }), with!(v1::TopicAlteration { name: TOPIC }));
     let before = v1::trim_topic_request::Before::BeforeOffset(0);
     vec![
-        call("Publish", &write, with!(v1::PublishRequest { topic: TOPIC, records: [v1::Record::default()] })),
+        call("Publish", &write, published.clone()),
+        call("PublishStream", &write, published),
         call("Produce", &write, produce(TOPIC)),
         stream("ProduceStream", &write, &sends),
         call("InitProducer", &write, ()),

@@ -102,6 +102,13 @@ pub const INLINE_INFLATED_BYTES_MAX: usize = 16 * 1024;
 /// How long a `Publish` that is written in part waits for a quota, unless its client's deadline ends it before.
 pub const PUBLISH_THROTTLED_MS: u64 = 5 * 60 * 1000;
 
+/// The memory of the requests that a `PublishStream` merges into one write, and of those that it reads ahead meanwhile. A request
+/// with one small record takes about 1 KiB.
+pub const PUBLISH_MERGED_BYTES: usize = 1024 * 1024;
+
+/// How often a `PublishStream` checks whether its broker has withdrawn.
+pub const PUBLISH_WITHDRAWAL_CHECK: Duration = Duration::from_secs(1);
+
 /// Messages of one consumer session that are read in a tenth of a second; further ones wait.
 pub const SESSION_MESSAGES: u32 = 100;
 

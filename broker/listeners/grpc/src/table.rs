@@ -16,13 +16,16 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 
-use crate::row::{Row, Serving, server_stream, stream, supervised, unary, with_headers};
-use crate::{access, consume, fetch, groups, produce, publish, read, reflection, transactions};
+use crate::row::{Row, Serving, framed, server_stream, stream, supervised, unary, with_headers};
+use crate::{
+    access, consume, fetch, groups, produce, publish, publish_stream, read, reflection, transactions,
+};
 
 static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     vec![
         // Records.
         with_headers(PUBLISH, Topic(Write), publish::publish),
+        framed(PUBLISH_STREAM, Topic(Write), publish_stream::publish_stream),
         supervised(CONSUME, Group(Read, Read), consume::consume),
         with_headers(PRODUCE, Topic(Write), produce::produce),
         stream(PRODUCE_STREAM, Topic(Write), produce::produce_stream),

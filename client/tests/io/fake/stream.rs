@@ -12,6 +12,7 @@ pub(crate) fn service(broker: Broker) -> StreamServiceServer<Broker> {
 
 #[tonic::async_trait]
 impl StreamService for Broker {
+    type PublishStreamStream = tokio_stream::Empty<Result<wire::PublishResponse, Status>>;
     type ConsumeStream = tokio_stream::Empty<Result<wire::ConsumeResponse, Status>>;
 
     async fn publish(
@@ -20,6 +21,13 @@ impl StreamService for Broker {
     ) -> Result<Response<wire::PublishResponse>, Status> {
         let next = self.cluster.lock().publish_responses.pop_front();
         next.unwrap_or_else(|| Err(Status::unavailable("the script has ended"))).map(Response::new)
+    }
+
+    async fn publish_stream(
+        &self,
+        _: Request<Streaming<wire::PublishRequest>>,
+    ) -> Result<Response<Self::PublishStreamStream>, Status> {
+        Err(Status::unimplemented(""))
     }
 
     async fn consume(

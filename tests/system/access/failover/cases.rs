@@ -10,7 +10,7 @@ use super::*;
 pub(super) const NEVER_FORWARDED: &str = "
     Authenticate ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity ExportCredentials
     DescribeCluster ListPartitions ListTopics GetTopicAnnotations ListImports Import FetchStream ProduceStream
-    FindCoordinator ConsumerSession Publish Consume Read Scan CoordinateQueue
+    FindCoordinator ConsumerSession Publish PublishStream Consume Read Scan CoordinateQueue
     FindTransactionCoordinator InitTransactions ProduceInTransaction CommitOffsetsInTransaction EndTransaction
     FetchStableOffsets CoordinateSchemas DescribeKafkaSettings";
 
