@@ -6,7 +6,6 @@ use std::fs::File;
 use std::io::{Cursor, Read};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::encoding::{self, Text};
@@ -14,7 +13,7 @@ use crate::error::excerpt;
 use crate::keys::Keys;
 use crate::limits::{CHUNK_BYTES, EXCERPT_CHARS, RECORD_BYTES_MAX};
 use crate::source::Source;
-use crate::{Error, Options, Problem, Reader, Record, Summary};
+use crate::{Error, Options, Problem, Reader, Record, Summary, fields};
 
 pub(crate) fn open(
     mut input: File,
@@ -191,19 +190,16 @@ impl Documents {
             let near = excerpt(String::from_utf8_lossy(near).trim());
             Problem::Json(format!("{cause} near `{near}`")).at(self.line + lines as u64)
         };
-        let document = if self.key_field.is_some() || self.id_field.is_some() {
-            serde_json::from_slice(&self.raw).map_err(invalid)?
-        } else {
-            serde_json::from_slice(&self.raw).map(|IgnoredAny| Value::Null).map_err(invalid)?
-        };
+        let names = [self.key_field.as_deref(), self.id_field.as_deref()];
+        let [key, id] = fields::find(&self.raw, names).map_err(invalid)?;
 
-        let text = |field: &String, missing: fn(String) -> Problem| match document.get(field) {
-            Some(Value::String(text)) if !text.is_empty() => Ok(text.clone()),
+        let text = |field: &String, value: Option<Value>, missing: fn(String) -> Problem| match value {
+            Some(Value::String(text)) if !text.is_empty() => Ok(text),
             Some(Value::Number(number)) if !number.is_f64() => Ok(number.to_string()),
             _ => Err(missing(field.clone()).at(self.line)),
         };
-        let key = self.key_field.as_ref().map(|field| text(field, Problem::MissingKey)).transpose()?;
-        let id = self.id_field.as_ref().map(|field| text(field, Problem::MissingId)).transpose()?;
+        let key = self.key_field.as_ref().map(|field| text(field, key, Problem::MissingKey)).transpose()?;
+        let id = self.id_field.as_ref().map(|field| text(field, id, Problem::MissingId)).transpose()?;
         if let Some(problem) = id.as_deref().and_then(Problem::of_id) {
             return Err(problem.at(self.line));
         }

@@ -7,6 +7,7 @@
 mod date;
 mod encoding;
 mod error;
+mod fields;
 mod json;
 mod keys;
 mod limits;
