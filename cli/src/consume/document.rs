@@ -1,33 +1,27 @@
 //! Prints a record as a JSON object on one line.
 
+use std::borrow::Cow;
+
 use caudal_client::Record;
-use caudal_display::json_text::embeddable;
-use caudal_display::record::Document;
+use caudal_display::json_text::{embeddable, on_one_line};
+use caudal_display::record::write_document;
 
 /// The record's value on one line, if it is JSON.
-pub(super) fn embedded_value(record: &Record) -> Option<String> {
-    // In valid JSON, a line break can occur only between tokens.
-    embeddable(record.value.as_deref()?).map(|json| json.replace(['\r', '\n'], " "))
+pub(super) fn embedded_value(record: &Record) -> Option<Cow<'_, str>> {
+    embeddable(record.value.as_deref()?).map(on_one_line)
 }
 
-/// Appends the object and a newline. `key` and `value` are JSON, if they have been decoded.
-pub(super) fn write(
-    record: &Record,
-    [key, value]: [Option<&str>; 2],
-    out: &mut Vec<u8>,
-) -> serde_json::Result<()> {
-    let document = Document::new(
+/// Appends the object and a newline. `decoded` has the key and the value as JSON, if they have been decoded.
+pub(super) fn write(record: &Record, decoded: [Option<&str>; 2], out: &mut Vec<u8>) {
+    write_document(
         (&record.topic, record.partition, record.offset),
         record.timestamp_ms,
-        (
-            record.key.as_deref().filter(|_| key.is_none()),
-            record.value.as_deref().filter(|_| value.is_none()),
-        ),
+        (record.key.as_deref(), record.value.as_deref()),
+        decoded,
         record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
+        out,
     );
-    document.write([key, value], out)?;
     out.push(b'\n');
-    Ok(())
 }
 
 /// Adds the field `version` to the object that [`write`] has appended last.
@@ -46,7 +40,7 @@ mod tests {
 
     fn json(record: &Record) -> String {
         let mut out = Vec::new();
-        write(record, [None, None], &mut out).unwrap();
+        write(record, [None, None], &mut out);
         String::from_utf8(out).unwrap()
     }
 

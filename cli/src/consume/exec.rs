@@ -103,8 +103,7 @@ impl Worker<'_> {
             Some(error) => error.clone(),
             None => {
                 let input = output.command_input(message.record(), &decoded);
-                let started = input
-                    .and_then(|input| Script::start(self.command, self.queue, &message, &decoded, input));
+                let started = Script::start(self.command, self.queue, &message, &decoded, input);
                 let mut script = match started {
                     Ok(script) => script,
                     Err(failure) => {

@@ -34,7 +34,8 @@ impl Output {
     /// Adds a record; it is written with the next flush.
     pub(super) async fn add(&mut self, record: &Record) -> Result<(), Failure> {
         let decoded = self.decode(record).await?;
-        self.add_decoded(record, &decoded)
+        self.add_decoded(record, &decoded);
+        Ok(())
     }
 
     /// Adds a record with its version, which only JSON shows.
@@ -56,20 +57,20 @@ impl Output {
         Ok(decoded)
     }
 
-    pub(super) fn add_decoded(&mut self, record: &Record, decoded: &Decoded) -> Result<(), Failure> {
+    pub(super) fn add_decoded(&mut self, record: &Record, decoded: &Decoded) {
         self.undecoded += u64::from(!decoded.errors.is_empty());
         decoded.errors.iter().for_each(|error| tell(&format!("error: {}: {error}", position(record))));
         if let Some(left) = &mut self.left {
             *left -= 1;
         }
-        format_record(&mut self.form, record, decoded, *STDOUT_IS_TERMINAL, &mut self.bytes)
+        format_record(&mut self.form, record, decoded, *STDOUT_IS_TERMINAL, &mut self.bytes);
     }
 
     /// The stdin of an `--exec` command. It is a pipe, so nothing is escaped for a terminal.
-    pub(super) fn command_input(&mut self, record: &Record, decoded: &Decoded) -> Result<Vec<u8>, Failure> {
+    pub(super) fn command_input(&mut self, record: &Record, decoded: &Decoded) -> Vec<u8> {
         let mut input = Vec::new();
-        format_record(&mut self.form, record, decoded, false, &mut input)?;
-        Ok(input)
+        format_record(&mut self.form, record, decoded, false, &mut input);
+        input
     }
 
     /// Whether there is enough for a write.
@@ -102,26 +103,15 @@ impl Output {
     }
 }
 
-fn format_record(
-    form: &mut RecordForm,
-    record: &Record,
-    decoded: &Decoded,
-    escape: bool,
-    out: &mut Vec<u8>,
-) -> Result<(), Failure> {
+fn format_record(form: &mut RecordForm, record: &Record, decoded: &Decoded, escape: bool, out: &mut Vec<u8>) {
     let key = decoded.key.as_deref();
     let value = decoded.value.as_deref();
-    let mut write_json = |value: Option<&str>| {
-        document::write(record, [key, value], out)
-            .map_err(|error| Failure::refused(format!("cannot encode a record as JSON: {error}")))
-    };
 
     match form {
-        RecordForm::Json => write_json(value),
-        RecordForm::EmbeddedJson => match value {
-            Some(decoded) => write_json(Some(decoded)),
-            None => write_json(document::embedded_value(record).as_deref()),
-        },
+        RecordForm::EmbeddedJson if value.is_none() => {
+            document::write(record, [key, document::embedded_value(record).as_deref()], out);
+        }
+        RecordForm::Json | RecordForm::EmbeddedJson => document::write(record, [key, value], out),
         RecordForm::Letters(printer) => {
             let view = View {
                 topic: &record.topic,
@@ -134,7 +124,6 @@ fn format_record(
                 headers: record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect(),
             };
             printer.print(&view, escape, out);
-            Ok(())
         }
     }
 }

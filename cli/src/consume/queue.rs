@@ -63,7 +63,7 @@ async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Fail
                 messages.drain(..).for_each(|message: QueueMessage| drop(message.accept()));
                 return Err(stop_at(message, error));
             }
-            output.add_decoded(message.record(), &decoded)?;
+            output.add_decoded(message.record(), &decoded);
             messages.push(message);
             let is_full = output.is_full() || output.is_complete() || messages.len() == WRITE_RECORDS;
             next = if is_full { None } else { receiver.try_next()? };

@@ -121,7 +121,7 @@ fn bytes(field: &str, json: &str, encoding: Option<Encoding>) -> Result<Option<V
 
 #[cfg(test)]
 mod tests {
-    use caudal_display::record::Document as Printed;
+    use caudal_display::record::write_document;
     use proptest::prelude::*;
 
     use super::*;
@@ -145,8 +145,7 @@ mod tests {
         ) {
             let pairs = headers.iter().map(|(key, value)| (key.as_bytes(), value.as_deref()));
             let mut line = Vec::new();
-            let printed = Printed::new(("t", 1, 2), timestamp, (key.as_deref(), value.as_deref()), pairs);
-            printed.write([None, None], &mut line).unwrap();
+            write_document(("t", 1, 2), timestamp, (key.as_deref(), value.as_deref()), [None, None], pairs, &mut line);
             let expected = Input { line: 7, timestamp: Some(timestamp), key, value, headers, ..Input::default() };
             prop_assert_eq!(read(&line), Ok(Some(expected)));
         }

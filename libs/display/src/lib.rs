@@ -7,6 +7,7 @@ pub mod counted;
 pub mod duration;
 pub mod escape;
 pub mod health;
+mod json_syntax;
 pub mod json_text;
 pub mod pair;
 pub mod record;

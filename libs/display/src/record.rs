@@ -1,10 +1,12 @@
 //! A record as a JSON object, as `caudal consume -f json` prints it and the console downloads it.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
-use crate::json_text::{json_optional, json_text};
+use crate::json_text::{json_optional, json_text, write_string};
 
-/// The fields of the object.
+/// The fields of the object, for use within other serialised types. [`write_document`] produces the same text much faster.
 #[derive(Debug, Serialize)]
 pub struct Document<'a> {
     topic: &'a str,
@@ -48,20 +50,70 @@ impl<'a> Document<'a> {
         let headers = headers.collect();
         Document { topic, partition, offset, timestamp, key, key_encoding, value, value_encoding, headers }
     }
+}
 
-    /// Appends the object. `key` and `value` are JSON that takes the place of those fields, which must be null.
-    pub fn write(&self, [key, value]: [Option<&str>; 2], out: &mut Vec<u8>) -> serde_json::Result<()> {
-        if key.or(value).is_none() {
-            return serde_json::to_writer(out, self);
-        }
-        // Inserted as text, so that numbers keep their digits. The value is first, because the key may contain such a field.
-        let mut text = serde_json::to_string(self)?;
-        for (name, json) in [("value", value), ("key", key)] {
-            let Some(json) = json else { continue };
-            let fields = format!(r#","{name}":{json},"{name}_encoding":"json""#);
-            text = text.replacen(&format!(r#","{name}":null"#), &fields, 1);
-        }
-        out.extend_from_slice(text.as_bytes());
-        Ok(())
+/// Appends the object of a [`Document`]. `key_json` and `value_json` take the place of the stored key and value. They are inserted
+/// as text, so that numbers keep their digits.
+pub fn write_document<B: AsRef<[u8]>>(
+    position: (&str, i32, i64),
+    timestamp: i64,
+    (key, value): (Option<&[u8]>, Option<&[u8]>),
+    [key_json, value_json]: [Option<&str>; 2],
+    headers: impl Iterator<Item = (B, Option<B>)>,
+    out: &mut Vec<u8>,
+) {
+    write_position(position, timestamp, out);
+    write_pair([(key, key_json), (value, value_json)], out);
+
+    out.extend_from_slice(br#","headers":["#);
+    for (index, (key, value)) in headers.enumerate() {
+        out.extend_from_slice(if index == 0 { b"{" } else { b",{" });
+        write_pair([(Some(key.as_ref()), None), (value.as_ref().map(AsRef::as_ref), None)], out);
+        out.push(b'}');
     }
+    out.extend_from_slice(b"]}");
+}
+
+/// Begins the object. This function and the next are not generic, so they are compiled with this crate, which is optimised for speed.
+fn write_position((topic, partition, offset): (&str, i32, i64), timestamp: i64, out: &mut Vec<u8>) {
+    out.extend_from_slice(br#"{"topic":"#);
+    write_string(topic, out);
+
+    let numbers =
+        [(r#","partition":"#, partition.into()), (r#","offset":"#, offset), (r#","timestamp":"#, timestamp)];
+    for (name, number) in numbers {
+        out.extend_from_slice(name.as_bytes());
+        serde_json::to_writer(&mut *out, &number).expect("invariant: a Vec accepts all writes");
+    }
+    out.push(b',');
+}
+
+/// The stored bytes of a key or a value, and the JSON that takes their place.
+type Content<'a> = (Option<&'a [u8]>, Option<&'a str>);
+
+/// Appends the fields `key` and `value`, each with its encoding if it has one.
+fn write_pair([key, value]: [Content<'_>; 2], out: &mut Vec<u8>) {
+    out.extend_from_slice(br#""key":"#);
+    write_content(key, br#","key_encoding":"#, out);
+    out.extend_from_slice(br#","value":"#);
+    write_content(value, br#","value_encoding":"#, out);
+}
+
+fn write_content(content: Content<'_>, encoding_field: &[u8], out: &mut Vec<u8>) {
+    let encoding = match content {
+        (_, Some(json)) => {
+            out.extend_from_slice(json.as_bytes());
+            r#""json""#
+        }
+        (None, None) => return out.extend_from_slice(b"null"),
+        (Some(bytes), None) => {
+            if let Ok(text) = str::from_utf8(bytes) {
+                return write_string(text, out);
+            }
+            write_string(&STANDARD.encode(bytes), out);
+            r#""base64""#
+        }
+    };
+    out.extend_from_slice(encoding_field);
+    out.extend_from_slice(encoding.as_bytes());
 }

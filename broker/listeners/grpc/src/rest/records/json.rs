@@ -5,7 +5,7 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::schemas::RecordReader;
 use caudal_broker_api::topics::Topic;
 use caudal_display::json_text::embeddable;
-use caudal_display::record::Document;
+use caudal_display::record::write_document;
 use caudal_proto::{batch, record_id, v1};
 use caudal_schema::{JsonForm, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 use serde_json::{Value, json};
@@ -68,6 +68,8 @@ impl Entry {
 pub(super) struct Writer {
     topic: String,
     reader: RecordReader,
+    /// Whether it decodes any key or value, which can be slow even for a small record.
+    pub has_schemas: bool,
     /// The keys and values that were written as they are stored, because they could not be decoded.
     pub errors: Vec<Value>,
 }
@@ -78,20 +80,43 @@ impl Writer {
         let frame_id = |(bytes, header)| RecordReader::frame(bytes, header).map(|frame| frame.id);
         let ids: Vec<_> = entries.iter().flat_map(Entry::parts).flatten().filter_map(frame_id).collect();
         let reader = context.record_reader(topic, &ids).await;
-        Writer { topic: topic.name.to_string(), reader, errors: Vec::new() }
+        let has_schemas = !ids.is_empty() || reader.has_bare_subject();
+        Writer { topic: topic.name.to_string(), reader, has_schemas, errors: Vec::new() }
     }
 
     /// Appends a record's document.
     pub(super) fn write(&mut self, entry: &Entry, out: &mut Vec<u8>) {
+        let [key, value] = if self.has_schemas { self.decode(entry) } else { [None, None] };
+        let key = key.and_then(Result::ok);
+        let value = match &value {
+            Some(decoded) => decoded.as_deref().ok(),
+            None => entry.value.as_deref().and_then(embeddable),
+        };
+
+        write_document(
+            (&self.topic, entry.partition, entry.offset),
+            entry.timestamp,
+            (entry.key.as_deref(), entry.value.as_deref()),
+            [key.as_deref(), value],
+            entry.headers.iter().map(|(name, value)| (name, value.as_ref())),
+            out,
+        );
+        if let Some(id) = entry.header(record_id::HEADER).and_then(|id| str::from_utf8(id).ok()) {
+            add_field("id", &json!(id), out);
+        }
+        if let Some(version) = &entry.version {
+            add_field("version", &json!(version), out);
+        }
+    }
+
+    /// The key and the value as JSON, if they have a schema. Failures are added to the errors.
+    fn decode(&mut self, entry: &Entry) -> [Option<Result<String, ()>>; 2] {
         let form = JsonForm::text(4 * HTTP_BODY_BYTES_MAX);
         let [key, value] = entry.parts();
         let key = key.and_then(|(bytes, header)| self.reader.key(bytes, header, form));
-        let value = value.and_then(|(bytes, header)| {
-            self.reader
-                .value(bytes, header, form)
-                .or_else(|| embeddable(bytes).map(|json| Ok(json.to_owned())))
-        });
-        let [key, value] = [("key", key), ("value", value)].map(|(part, decoded)| {
+        let value = value.and_then(|(bytes, header)| self.reader.value(bytes, header, form));
+
+        [("key", key), ("value", value)].map(|(part, decoded)| {
             let report = |message| {
                 let mut error = json!({"offset": entry.offset, "part": part, "message": message});
                 // A read by key spans partitions.
@@ -100,23 +125,8 @@ impl Writer {
                 }
                 self.errors.push(error);
             };
-            decoded?.map_err(report).ok()
-        });
-
-        let stored = (
-            entry.key.as_deref().filter(|_| key.is_none()),
-            entry.value.as_deref().filter(|_| value.is_none()),
-        );
-        let headers = entry.headers.iter().map(|(name, value)| (name, value.as_ref()));
-        Document::new((&self.topic, entry.partition, entry.offset), entry.timestamp, stored, headers)
-            .write([key.as_deref(), value.as_deref()], out)
-            .expect("invariant: a document has only text and numbers");
-        if let Some(id) = entry.header(record_id::HEADER).and_then(|id| str::from_utf8(id).ok()) {
-            add_field("id", &json!(id), out);
-        }
-        if let Some(version) = &entry.version {
-            add_field("version", &json!(version), out);
-        }
+            Some(decoded?.map_err(report))
+        })
     }
 
     /// The document of a record that is sent by itself, and so has its own `decode_errors`, if there are any.
