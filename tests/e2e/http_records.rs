@@ -6,8 +6,11 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use caudal_client::NewRecord;
 use caudal_harness::{Broker, Fixture, wait};
+use caudal_proto::batch::Codec;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
 use caudal_tests::console::{Client, Response};
-use caudal_tests::http::{raw, status};
+use caudal_tests::http::{raw, scrape, status};
 use caudal_tests::{pubsub, sdk};
 use serde_json::{Value, json};
 
@@ -86,6 +89,62 @@ async fn documents_keep_their_bytes_and_are_read_back_in_pages_without_aborted_r
     let partition = &ok(&broker, "wide?key=customer-7", Some("1"))["records"][0]["partition"];
     broker.input("2\n").ok("produce wide -k customer-7");
     assert_eq!(column(&ok(&broker, &format!("wide?partition={partition}"), None), "value"), json!([1, 2]));
+}
+
+/// Appends a batch to the topic `t`.
+async fn append(stage: &Stage, values: &[String], codec: Codec) {
+    let values: Vec<&[u8]> = values.iter().map(String::as_bytes).collect();
+    stage.api.send_batch("t", 0, batch(&values, codec)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_full_whatever_the_size_and_the_codec_of_the_batches() {
+    let stage = Stage::of(Fixture::new().topic("t")).await;
+    // The large records need more than the first fetch of a page.
+    let padding = |number| if (20..30).contains(&number) { 20_000 } else { 1 };
+    let values: Vec<String> =
+        (0..60).map(|number| format!("{number}{}", "x".repeat(padding(number)))).collect();
+    for (chunk, codec) in values[..20].chunks(4).zip(Codec::ALL) {
+        append(&stage, chunk, codec).await;
+    }
+    for chunk in values[20..30].chunks(1) {
+        append(&stage, chunk, Codec::None).await;
+    }
+    append(&stage, &values[30..], Codec::Zstd).await;
+
+    for offset in (0..60).step_by(3) {
+        let page = ok(&stage.broker, &format!("t?offset={offset}&limit=7"), None);
+        let end = (offset + 7).min(60);
+        assert_eq!(column(&page, "value"), json!(values[offset..end]));
+        assert_eq!([&page["next_offset"], &page["end_offset"]], [end, 60]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cached_batch_is_not_returned_after_a_trim_or_from_a_recreated_topic() {
+    let stage = Stage::new().await;
+    for letter in ["a", "b"] {
+        stage.api.create("t", 1, &[]).await;
+        append(&stage, &vec![letter.to_owned(); 9], Codec::Zstd).await;
+        assert_eq!(column(&ok(&stage.broker, "t?offset=1&limit=1", None), "value"), json!([letter]));
+
+        stage.broker.ok("topic trim t -p 0 --before-offset 5 --yes");
+        assert_eq!(column(&ok(&stage.broker, "t?limit=1", None), "offset"), json!([5]));
+        let (_, trimmed) = call(&stage.broker, "t?offset=1&limit=1", "", None);
+        assert!(trimmed.contains("OFFSET_OUT_OF_RANGE"), "{trimmed}");
+        stage.broker.ok("topic delete t --yes");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_page_fetches_few_batches() {
+    let stage = Stage::of(Fixture::new().topic("t")).await;
+    for _ in 0..5 {
+        append(&stage, &["x".repeat(2000)], Codec::None).await;
+    }
+
+    ok(&stage.broker, "t?limit=1", None);
+    assert_eq!(scrape(&stage.broker)[r#"caudal_topic_fetched_records_total{topic="t"}"#], 1.0);
 }
 
 #[test]

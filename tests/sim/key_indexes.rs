@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker::ids::{Offset, PartitionId};
-use caudal_broker::log::{Fs, OpenMode, Reader, paths};
+use caudal_broker::log::{Fs, InflatedBatches, OpenMode, Reader, paths};
 use caudal_broker_keys::{KeyIndex, Memory, Order, Pass, Placement, Query, Settings, Step, Subject};
 use caudal_harness::lying_fs::{Crash, LyingFs, ROOT};
 use caudal_proto::partitioner::Partitioner;
@@ -200,6 +200,7 @@ fn check(
     for order in [Order::Latest, Order::Backward, Order::Forward] {
         let skipped = if rng.once_in(3) { rng.below(20) as i64 } else { 0 };
         let mut query = Query {
+            inflated: Arc::new(InflatedBatches::new(1 << 20)),
             keys: Arc::new(keys.clone()),
             offsets: offsets.start + skipped..offsets.end - skipped,
             order,

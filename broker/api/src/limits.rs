@@ -34,6 +34,12 @@ pub const PLAIN_RECORDS_MAX: usize = 100_000;
 /// Uncompressed batches up to this size are made into plain records by the shard's thread, once for each fetch.
 pub const PLAIN_AT_ONCE_BYTES: usize = 4 * 1024;
 
+/// The memory of the cache of decompressed batches.
+pub const INFLATED_CACHE_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// A batch leaves that cache if it is not used for once to twice this time.
+pub const INFLATED_CACHE_IDLE_MS: u64 = 10_000;
+
 /// Bytes of batches in one fetch response.
 pub const FETCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
@@ -361,6 +367,18 @@ pub const RELAY_PAUSE_MS: u64 = 50;
 
 /// How often a broker reads the schema registry's log without a request, and so how long it may miss a deletion.
 pub const SCHEMAS_POLL_MS: u64 = 1_000;
+
+/// How long a broker relies on its copy of the schema registry, from the start of the catch-up that obtained a lease.
+pub const SCHEMAS_LEASE_MS: u64 = 1_000;
+
+/// When the leader regards such a lease as expired. The difference allows for clocks that run at different rates.
+pub const SCHEMAS_LEASE_EXPIRY_MS: u64 = SCHEMAS_LEASE_MS + SCHEMAS_LEASE_MS / 10;
+
+/// The pause between two renewals of that lease.
+pub const SCHEMAS_RENEWAL_MS: u64 = SCHEMAS_LEASE_MS / 3;
+
+/// How long a broker renews it after the last request that needed it.
+pub const SCHEMAS_LEASE_IDLE_MS: u64 = 60_000;
 
 /// How long a request waits for the schema registry's log. It outlasts an election.
 pub const SCHEMAS_WAIT_MS: u64 = ELECTION_WAIT_MS + 1_000;

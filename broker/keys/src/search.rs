@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
-use caudal_broker_log::Reader;
-use caudal_proto::batch::{HEADER_BYTES, Indexed};
+use caudal_broker_log::{InflatedBatches, Reader};
+use caudal_proto::batch::{Codec, HEADER_BYTES, Indexed};
 
 use crate::entry::{Entry, hash};
 use crate::index::Settings;
@@ -36,6 +36,8 @@ pub struct Query {
     pub offsets: Range<i64>,
     /// See [`Order`].
     pub order: Order,
+    /// Saves decompressing a batch again.
+    pub inflated: Arc<InflatedBatches>,
 }
 
 /// The result for some of a query's offsets. They are not empty, and lie at the end at which the search begins.
@@ -72,14 +74,14 @@ pub(crate) fn step(snapshot: &Snapshot, settings: &Settings, log: (&Reader, i64)
         return Step::Unindexed(offsets);
     }
 
-    let records = Records { reader, batch: None, read_bytes: 0 };
+    let records = Records::new(reader, &query.inflated);
     let search = Search { runs: &snapshot.runs, order: query.order, offsets: offsets.clone(), records };
     search.run(settings, &query.keys).unwrap_or(Step::Unindexed(offsets))
 }
 
 /// Whether the log certainly has no committed record at an offset.
 pub(crate) fn is_gone(reader: &Reader, offset: i64) -> bool {
-    matches!(Records { reader, batch: None, read_bytes: 0 }.batch_with(offset), Ok(None))
+    matches!(Records::new(reader, &InflatedBatches::new(0)).batch_with(offset), Ok(None))
 }
 
 /// The next entry of a key. The greatest is the one to follow first.
@@ -183,15 +185,27 @@ impl Search<'_> {
 /// Reads committed records by offset, and decodes a batch only once for consecutive ones.
 struct Records<'a> {
     reader: &'a Reader,
-    /// With the offsets that it spans.
-    batch: Option<(Range<i64>, Indexed)>,
+    inflated: &'a InflatedBatches,
+    batch: Option<Batch>,
     read_bytes: usize,
+}
+
+/// The batch that was read last.
+struct Batch {
+    offsets: Range<i64>,
+    records: Arc<Indexed>,
+    /// Whether `records` has only the record that was wanted first. Most searches want no other one of that batch.
+    is_partial: bool,
 }
 
 /// A record is damaged, was deleted during the search, or is in a batch that is too large.
 struct Unreadable;
 
-impl Records<'_> {
+impl<'a> Records<'a> {
+    fn new(reader: &'a Reader, inflated: &'a InflatedBatches) -> Records<'a> {
+        Records { reader, inflated, batch: None, read_bytes: 0 }
+    }
+
     /// A batch with only the record at an offset, and its size after decompression; `None` unless that record has the key.
     fn of_key(
         &mut self,
@@ -214,18 +228,36 @@ impl Records<'_> {
     /// `None` if the log has no committed record at this offset.
     fn batch_with(&mut self, offset: i64) -> Result<Option<&Indexed>, Unreadable> {
         self.read_bytes += SEARCH_ENTRY_BYTES;
-        if !self.batch.as_ref().is_some_and(|(offsets, _)| offsets.contains(&offset)) {
-            let scanned = self.reader.scan(Offset(offset), Offset(offset + 1), 1).map_err(|_| Unreadable)?;
-            let Some(stored) = scanned.batches.first() else {
-                return if scanned.next.0 > offset { Ok(None) } else { Err(Unreadable) };
-            };
-
-            let decoded = Indexed::new(&stored.bytes, SEARCH_INFLATE_BYTES_MAX).map_err(|_| Unreadable)?;
-            self.read_bytes += decoded.bytes();
-            self.batch = Some((stored.header.base_offset..stored.header.last_offset() + 1, decoded));
+        match self.batch.as_mut().filter(|batch| batch.offsets.contains(&offset)) {
+            Some(batch) if batch.is_partial => {
+                let all = Indexed::new(batch.records.batch(), 0).map_err(|_| Unreadable)?;
+                batch.records = Arc::new(all);
+                batch.is_partial = false;
+            }
+            Some(_) => {}
+            None => self.batch = self.read(offset)?,
         }
 
-        let batch = self.batch.as_ref().map(|(_, batch)| batch);
-        Ok(batch.filter(|batch| batch.offsets(offset..=offset).next().is_some()))
+        let records = self.batch.as_ref().map(|batch| &*batch.records);
+        Ok(records.filter(|records| records.offsets(offset..=offset).next().is_some()))
+    }
+
+    /// `None` if no committed batch spans this offset.
+    fn read(&mut self, offset: i64) -> Result<Option<Batch>, Unreadable> {
+        let scanned = self.reader.scan(Offset(offset), Offset(offset + 1), 1).map_err(|_| Unreadable)?;
+        let Some(stored) = scanned.batches.first() else {
+            return if scanned.next.0 > offset { Ok(None) } else { Err(Unreadable) };
+        };
+
+        let is_partial = stored.header.codec() == Ok(Codec::None);
+        let records = match is_partial {
+            true => Indexed::only(&stored.bytes, offset, 0).map(Arc::new),
+            false => self.inflated.indexed(&stored.bytes, SEARCH_INFLATE_BYTES_MAX),
+        };
+        let records = records.map_err(|_| Unreadable)?;
+        self.read_bytes += records.bytes().max(stored.bytes.len());
+
+        let offsets = stored.header.base_offset..stored.header.last_offset() + 1;
+        Ok(Some(Batch { offsets, records, is_partial }))
     }
 }

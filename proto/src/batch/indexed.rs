@@ -1,11 +1,12 @@
-//! Finds the records of a batch by offset, and cuts some of them out, for queues.
+//! Finds the records of a batch by offset, and cuts some of them out.
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
 use super::check::timestamp;
-use super::{Codec, Error, HEADER_BYTES, Header, Lie, compression, layout};
+use super::records::of_verified;
+use super::{Codec, Error, HEADER_BYTES, Header, Lie, Records, compression, layout};
 
 /// A batch whose records are decompressed, well formed, and indexed.
 #[derive(Debug, Clone)]
@@ -71,6 +72,37 @@ impl Indexed {
         Ok(Indexed { batch: batch.clone(), header, body, starts })
     }
 
+    /// As [`Indexed::new`], but it has only the record at this offset, if there is one. The others are not checked.
+    ///
+    /// # Errors
+    /// As for [`Indexed::new`].
+    pub fn only(batch: &Bytes, offset: i64, inflate_max: usize) -> Result<Indexed, Error> {
+        let header = Header::parse(batch)?;
+        let mut records = of_verified(header, batch, inflate_max)?.starting_at(offset);
+        let body = records.peek(1);
+
+        let (body, starts) = match records.next().transpose()? {
+            Some(record) if record.offset == offset => {
+                (body, vec![((offset - header.base_offset) as i32, 0)])
+            }
+            _ => (Bytes::new(), Vec::new()),
+        };
+        Ok(Indexed { batch: batch.clone(), header, body, starts })
+    }
+
+    /// The same records in memory of their own, without spare capacity. The original may be a slice of a large buffer or a file.
+    pub fn detached(mut self) -> Indexed {
+        self.batch = Bytes::copy_from_slice(&self.batch);
+        self.body = Vec::from(self.body).into_boxed_slice().into();
+        self.starts.shrink_to_fit();
+        self
+    }
+
+    /// The batch as it was given.
+    pub fn batch(&self) -> &Bytes {
+        &self.batch
+    }
+
     /// The memory that it takes, approximately.
     pub fn bytes(&self) -> usize {
         size_of::<Indexed>() + self.body.len() + size_of_val(&self.starts[..])
@@ -112,13 +144,20 @@ impl Indexed {
         })
     }
 
+    /// The records from an offset on, as [`records`](super::records) returns them.
+    pub fn read_from(&self, from: i64) -> Records {
+        let (starts, bytes) = self.part(&(from..=i64::MAX));
+        let passed = self.header.count - starts.len() as i32;
+        Records::resume(self.header, self.body.clone(), self.body.len() - bytes.len(), passed)
+    }
+
     /// A batch with only the records in these ascending ranges; `None` if there are none. It is the original if that has no
     /// others, and otherwise uncompressed, with the same base offset.
     pub fn select(&self, ranges: &[RangeInclusive<i64>]) -> Option<Bytes> {
         let parts: Vec<_> = ranges.iter().map(|offsets| self.part(offsets)).collect();
         let last_offset_delta = parts.iter().rev().find_map(|(starts, _)| starts.last())?.0;
         let count: usize = parts.iter().map(|(starts, _)| starts.len()).sum();
-        if count == self.starts.len() {
+        if count == self.header.count as usize {
             return Some(self.batch.clone());
         }
         let mut batch = vec![0; HEADER_BYTES];

@@ -50,6 +50,16 @@ pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, Lie
     Ok(RawRecord { timestamp_delta, offset_delta, key, value, headers })
 }
 
+/// Moves `bytes` to the next record, and returns the offset delta of the one that it has passed. Its other fields are not read.
+#[inline]
+pub(super) fn skip_record(bytes: &mut &[u8]) -> Result<i32, Lie> {
+    let length = length(varint::take_i32(bytes)?)?;
+    let mut rest = take_bytes(bytes, length)?;
+    take_bytes(&mut rest, 1)?;
+    varint::take_i64(&mut rest)?;
+    varint::take_i32(&mut rest)
+}
+
 /// Reads the key and the value of the header at the beginning of `bytes`, and moves `bytes` to the next one.
 pub(super) fn take_header<'a>(bytes: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), Lie> {
     let key = take_nullable(bytes)?.ok_or(Lie::NegativeLength)?;

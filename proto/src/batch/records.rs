@@ -35,6 +35,11 @@ pub struct Record {
 pub fn records(batch: &Bytes, inflate_max: usize) -> Result<Records, Error> {
     let header = Header::parse(batch)?;
     header.matches(batch)?;
+    of_verified(header, batch, inflate_max)
+}
+
+/// As [`records`], for a batch whose checksum has been verified.
+pub(super) fn of_verified(header: Header, batch: &Bytes, inflate_max: usize) -> Result<Records, Error> {
     let codec = header.codec()?;
     if header.count < 0 || header.last_offset_delta < header.count.saturating_sub(1) {
         return Err(Error::Count { count: header.count, last_offset_delta: header.last_offset_delta });
@@ -43,7 +48,7 @@ pub fn records(batch: &Bytes, inflate_max: usize) -> Result<Records, Error> {
     if codec != Codec::None {
         body = compression::inflate(codec, &body, inflate_max)?.into();
     }
-    Ok(Records { header, body, at: 0, read: 0, next_delta: 0, ended: false })
+    Ok(Records::resume(header, body, 0, 0))
 }
 
 /// The records of a batch, in order. An error is the last item.
@@ -58,6 +63,11 @@ pub struct Records {
 }
 
 impl Records {
+    /// Begins at the position `at` of `body`, which follows `read` records.
+    pub(super) fn resume(header: Header, body: Bytes, at: usize, read: i32) -> Records {
+        Records { header, body, at, read, next_delta: 0, ended: false }
+    }
+
     /// The batch's header.
     pub fn header(&self) -> &Header {
         &self.header
@@ -66,6 +76,39 @@ impl Records {
     /// The bytes of the records after decompression.
     pub fn bytes(&self) -> usize {
         self.body.len()
+    }
+
+    /// Passes the records before an offset, which is much quicker than reading them. It stops at one whose length or offset is
+    /// invalid, so that the next item reports it.
+    pub fn starting_at(mut self, offset: i64) -> Records {
+        let end = offset.min(self.header.last_offset().saturating_add(1));
+        let end_delta = end.saturating_sub(self.header.base_offset);
+        let mut rest = &self.body[self.at..];
+        while self.read < self.header.count
+            && let Ok(delta) = layout::skip_record(&mut rest).map(i64::from)
+            && (self.next_delta..end_delta).contains(&delta)
+        {
+            self.at = self.body.len() - rest.len();
+            self.read += 1;
+            self.next_delta = delta + 1;
+        }
+        self
+    }
+
+    /// How many records are left, according to the header.
+    pub fn remaining(&self) -> usize {
+        usize::try_from(self.header.count - self.read).unwrap_or(0)
+    }
+
+    /// The encoded form of the next `count` records, or of all that are left.
+    pub fn peek(&self, count: usize) -> Bytes {
+        if count >= self.remaining() {
+            return self.body.slice(self.at..);
+        }
+
+        let mut rest = &self.body[self.at..];
+        let _ = (0..count).try_for_each(|_| layout::skip_record(&mut rest).map(drop));
+        self.body.slice(self.at..self.body.len() - rest.len())
     }
 
     fn read(&mut self) -> Result<Record, Lie> {

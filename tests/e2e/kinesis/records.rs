@@ -1,7 +1,7 @@
 //! Puts and reads, also through other protocols.
 
 use caudal_client::NewRecord;
-use caudal_proto::batch::records;
+use caudal_proto::batch::{Codec, records};
 
 use super::*;
 use caudal_tests::kinesis::secured::{ORDERS, Secured, large};
@@ -31,6 +31,24 @@ async fn records_and_aggregates_are_shared_with_kafka_and_grpc_clients() {
         [0, 2].map(|at| &read[at]["SequenceNumber"]),
         [1, 2].map(|at| &receipts[at]["SequenceNumber"])
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_pages_continue_within_and_across_batches_of_every_codec() {
+    let (stage, client) = start(1).await;
+    let values: Vec<String> = (0..30).map(|number| number.to_string()).collect();
+    for (chunk, codec) in values.chunks(6).zip(Codec::ALL) {
+        let chunk: Vec<&[u8]> = chunk.iter().map(String::as_bytes).collect();
+        stage.api.send_batch("orders", 0, caudal_tests::batches::batch(&chunk, codec)).await.unwrap();
+    }
+
+    let mut iterator = client.iterator(0, "TRIM_HORIZON").await;
+    for expected in values.chunks(4) {
+        let page = client.ok("GetRecords", json!({"ShardIterator": iterator, "Limit": 4})).await;
+        assert_eq!(texts(&page), expected);
+        assert_eq!(page["MillisBehindLatest"] == 0, expected.last() == values.last());
+        iterator = page["NextShardIterator"].clone();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker::ids::Offset;
-use caudal_broker::log::Reader;
+use caudal_broker::log::{InflatedBatches, Reader};
 use caudal_broker_keys::{Order, Query, Step, Subject};
 use caudal_proto::batch::{self, Header, Record};
 use caudal_proto::record_id;
@@ -70,7 +70,8 @@ impl Indexes {
     ) -> Option<BTreeMap<Bytes, i64>> {
         let index = self.0.get_mut(&subject)?.index(*at, world.hosts[*at].lives, partition(), reader);
         let offsets = reader.log_start().0..end.0;
-        let mut query = Query { keys: Arc::new(wanted), offsets, order: Order::Latest };
+        let inflated = Arc::new(InflatedBatches::new(1 << 20));
+        let mut query = Query { keys: Arc::new(wanted), offsets, order: Order::Latest, inflated };
         let mut found = BTreeMap::new();
         while found.len() < query.keys.len() && !query.offsets.is_empty() {
             let (passed, batches) = match index.search(reader, *end, &query) {

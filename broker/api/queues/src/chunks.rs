@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker_api::budget::{Share, Sizing};
+use caudal_broker_api::budget::Share;
 use caudal_broker_api::limits::INFLATE_BYTES_MAX;
 use caudal_broker_api::records::skip_accepted_loss;
 use caudal_broker_base::refusal::Refusal;
@@ -98,8 +98,7 @@ impl Cache {
         }
     }
 
-    pub(crate) fn evict(&self, now_ms: u64, sizing: Sizing) {
-        let bytes_max = sizing.bytes(Share::QUEUE_CACHE).min(CACHE_BYTES_MAX);
+    fn evict(&self, now_ms: u64, bytes_max: usize) {
         let Cached { chunks, order, bytes } = &mut *self.0.lock();
         while let Some((_, key)) = order.pop_front_if(|it| it.0 + CACHE_MS < now_ms || *bytes > bytes_max) {
             *bytes -= chunks.remove(&key).map_or(0, |chunk| chunk.bytes);
@@ -124,6 +123,13 @@ impl Read {
 pub(super) type Found = Result<Option<Arc<Chunk>>, String>;
 
 impl QueueContext {
+    /// Chunks may use the part of their share that the broker's decompressed batches leave, which is at least half.
+    pub(crate) fn evict_chunks(&self) {
+        let share = self.api.sizing().bytes(Share::QUEUE_CACHE);
+        let bytes_max = share.saturating_sub(self.api.inflated_batches().bytes()).min(CACHE_BYTES_MAX);
+        self.memory.chunks.evict(self.now().mono_ms, bytes_max);
+    }
+
     /// The result of a read, if it needs no fetch.
     pub(super) fn known_chunk(&self, uncommitted: bool, read: &Read) -> Option<Arc<Chunk>> {
         self.removed(read).map(Arc::new).or_else(|| self.memory.chunks.get(read.key(uncommitted)))
@@ -246,11 +252,11 @@ mod tests {
             let chunk = Chunk { to: from + 10, bytes: CACHE_BYTES_MAX / 2, ..Chunk::default() };
             cache.insert((true, partition, from), Arc::new(chunk), 0);
         }
-        cache.evict(0, Sizing::ample(1));
+        cache.evict(0, CACHE_BYTES_MAX);
         let ends = [9, 10, 29, 30].map(|offset| cache.get((true, partition, offset)).map(|chunk| chunk.to));
         assert_eq!(ends, [None, Some(20), Some(30), None]);
         assert!(cache.get((false, partition, 10)).is_none());
-        cache.evict(CACHE_MS + 1, Sizing::ample(1));
+        cache.evict(CACHE_MS + 1, CACHE_BYTES_MAX);
         assert_eq!(cache.0.lock().bytes, 0);
     }
 }

@@ -77,7 +77,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(context: &'a QueueContext, rules: &Rules, reads: &'a [Read]) -> Reader<'a> {
-        context.memory.chunks.evict(context.now().mono_ms, context.api.sizing());
+        context.evict_chunks();
         Reader { context, uncommitted: rules.read_uncommitted, reads, found: vec![Ok(None); reads.len()] }
     }
 

@@ -4,6 +4,7 @@
 
 mod access;
 mod audit_topic;
+mod inflated_batches;
 mod orphans;
 mod outages;
 mod schema_export;
@@ -23,7 +24,7 @@ use crate::RequestContext;
 
 /// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups and
 /// queues, follows and exports the schema registry, samples the statistics, watches for outages, removes the consumers of
-/// crashed brokers and reloads the secrets of webhooks.
+/// crashed brokers, reloads the secrets of webhooks and frees unused decompressed batches.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let slots = Arc::clone(&context.slots);
@@ -31,6 +32,7 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
         tasks.spawn(webhooks::watch(context.clone()));
+        tasks.spawn(inflated_batches::run(context.clone()));
         tasks.spawn(schema_follower::run(context.as_broker()));
         tasks.spawn(schema_export::run(context.as_broker()));
         tasks.spawn(orphans::run(context.as_broker()));

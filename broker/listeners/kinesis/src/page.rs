@@ -3,15 +3,17 @@
 use std::borrow::Cow;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
-use caudal_proto::batch::{self, INFLATE_BYTES_MAX, Record};
+use caudal_proto::batch::{self, Record, Records};
 
 use crate::error::Result;
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::position::Position;
 use crate::sequence::Numbering;
 use crate::wire::{Encoding, ITEM, Writer};
+
+/// The records of a batch, or why they cannot be read.
+type Batch = Result<Records, batch::Error>;
 
 pub(crate) struct Page {
     pub(crate) out: Writer,
@@ -42,8 +44,13 @@ impl Page {
         (!is_full).then_some(by_count.min(by_size))
     }
 
+    /// How many more records it reads: those that fit, and the first unread one.
+    pub(crate) fn wanted_records(&self) -> usize {
+        self.limit - self.records + 1
+    }
+
     /// Adds the records before the offset `end`. An unreadable batch is an error only once the reader has reached it.
-    pub(crate) fn filled(mut self, batches: &[Bytes], end: i64) -> Result<Page> {
+    pub(crate) fn filled(mut self, batches: impl Iterator<Item = Batch>, end: i64) -> Result<Page> {
         let from = self.next.offset;
         match self.fill(batches, end) {
             Err(error) if self.next.offset == from && self.records == 0 => Err(Refusal::from(error).into()),
@@ -51,10 +58,10 @@ impl Page {
         }
     }
 
-    fn fill(&mut self, batches: &[Bytes], end: i64) -> Result<(), batch::Error> {
+    fn fill(&mut self, batches: impl Iterator<Item = Batch>, end: i64) -> Result<(), batch::Error> {
         let mut inflated = 0;
         for batch in batches {
-            let records = batch::records(batch, INFLATE_BYTES_MAX)?;
+            let records = batch?;
             let after = records.header().last_offset() + 1;
             inflated += records.bytes();
             for record in records {
@@ -96,6 +103,7 @@ impl Page {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use caudal_broker_api::topics::TopicId;
 
     use super::*;
@@ -111,7 +119,8 @@ mod tests {
             )
         };
         let batches = [batch::gap(0..7, 1), Bytes::from_static(b"damaged"), batch::gap(8..9, 1)];
-        assert_eq!(page(3).filled(&batches, 99).unwrap().next.offset, 7);
-        assert!(page(7).filled(&batches[1..], 99).is_err());
+        let read = |first: usize| batches[first..].iter().map(|batch| batch::records(batch, 0));
+        assert_eq!(page(3).filled(read(0), 99).unwrap().next.offset, 7);
+        assert!(page(7).filled(read(1), 99).is_err());
     }
 }

@@ -1,12 +1,12 @@
 //! GetShardIterator and GetRecords, and the read that subscriptions share with them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::records::skip_accepted_loss;
 use caudal_broker_api::{Boxed, RequestContext};
-use caudal_proto::batch::{Codec, Header};
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
 use tokio::time::timeout;
@@ -175,14 +175,16 @@ impl Read {
 }
 
 async fn fill(context: &RequestContext, page: Page, batches: Vec<Bytes>, end: i64) -> Result<Page> {
-    let is_plain = |batch: &Bytes| Header::parse(batch).is_ok_and(|header| header.codec() == Ok(Codec::None));
-    if batches.iter().map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX && batches.iter().all(is_plain) {
-        return page.filled(&batches, end);
+    let (from, count) = (page.next.offset, page.wanted_records());
+    if let Some(records) = context.inflated_batches().quick_page(&batches, from, count, INLINE_BYTES_MAX) {
+        return page.filled(records.into_iter().map(Ok), end);
     }
+
     if let Some(slot) = context.slot() {
         slot.builds(RESPONSE_BYTES_MAX).await;
     }
-    context.offload(move || page.filled(&batches, end)).await?
+    let inflated = Arc::clone(context.inflated_batches());
+    context.offload(move || page.filled(inflated.page(&batches, from, count), end)).await?
 }
 
 /// 0 only if nothing but aborted records and transaction markers remain.

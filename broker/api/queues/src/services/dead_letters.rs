@@ -25,7 +25,7 @@ pub(crate) async fn run(context: QueueContext) {
     loop {
         sleep(DEAD_LETTER_INTERVAL).await;
         while movers.try_join_next().is_some() {}
-        context.memory.chunks.evict(context.now().mono_ms, context.api.sizing());
+        context.evict_chunks();
         for home in context.local_homes() {
             let dead = context.coordinate_here(Request::new("", Action::ListDead(home))).await;
             for queue in dead.map(|dead| dead.names).unwrap_or_default() {

@@ -262,7 +262,8 @@ impl<'a> PartitionScan<'a> {
 
         let reader = Arc::clone(&self.reader);
         let last_stable = Offset(self.last_stable);
-        let query = Query { keys: Arc::clone(keys), offsets, order };
+        let inflated = Arc::clone(self.context.inflated_batches());
+        let query = Query { keys: Arc::clone(keys), offsets, order, inflated };
         let step = self.context.readers.run(move || index.search(&reader, last_stable, &query)).await;
         step.map_err(|error| Refusal::Internal { why: error.to_string() })
     }

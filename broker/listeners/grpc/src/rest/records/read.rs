@@ -9,7 +9,7 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, invalid, partition_error};
 use caudal_broker_api::topics::{Topic, partition_id, topic_id_bytes, topic_ref};
 use caudal_display::units::parse_duration;
-use caudal_proto::batch::{self, Header};
+use caudal_proto::batch::{self, Header, Records};
 use caudal_proto::v1::{self, PartitionError};
 use serde_json::json;
 use tonic::Status;
@@ -24,12 +24,23 @@ use crate::status::for_http;
 
 const PATIENCE: Duration = Duration::from_millis(RELAY_MS);
 
-/// The batches of one fetch. The first is returned whatever its size.
-const FETCH_BYTES: u32 = 1024 * 1024;
+/// The batches of one page. The first is returned whatever its size.
+const FETCH_BYTES_MAX: usize = 1024 * 1024;
+
+/// What the first fetch reads for each requested record.
+const FETCH_BYTES_PER_RECORD: usize = 1024;
+
+/// Records up to this size are read and written by the shard's thread, unless they must be decompressed or have a schema.
+const INLINE_BYTES_MAX: usize = 64 * 1024;
+
+/// The usual size of a document without its key, value and headers.
+const DOCUMENT_BYTES: usize = 160;
 
 /// The records of a response, and the offset of the next request.
 struct Page {
     records: Vec<Entry>,
+    /// The approximate size of the records.
+    bytes: usize,
     next_offset: i64,
 }
 
@@ -42,23 +53,94 @@ pub(super) async fn serve(context: RequestContext, name: String, query: String) 
     let offset = start(&context, &reference, partition, &query).await?;
     let item =
         v1::FetchItem { topic: Some(reference), partition: Some(partition), offset, ..Default::default() };
-    let request = v1::FetchRequest {
-        items: vec![item],
-        max_wait_ms,
-        min_bytes: 1,
-        max_bytes: FETCH_BYTES,
-        ..Default::default()
-    };
-    let mut result = context.relay_fetch(request, PATIENCE).await.map_err(failed)?.results.remove(0);
-    result.error.take().map_or(Ok(()), |error| Err(for_http(error)))?;
+    let result = fetch_page(&context, item, limit, max_wait_ms).await?;
     let end_offset = result.last_stable_offset;
-    if let Some(slot) = context.slot().filter(|_| !result.batches.is_empty()) {
+
+    let quick = context.inflated_batches().quick_page(&result.batches, offset, limit, INLINE_BYTES_MAX);
+    let is_quick = quick.is_some();
+    let page = match quick {
+        Some(records) => page(records.into_iter().map(Ok), &result, offset, limit),
+        None => {
+            reserve_memory(&context).await;
+            let inflated = Arc::clone(context.inflated_batches());
+            let read = move || page(inflated.page(&result.batches, offset, limit), &result, offset, limit);
+            context.offload(read).await.map_err(failed)?
+        }
+    };
+    let page = page.map_err(for_http)?;
+
+    let writer = Writer::new(&context, &topic, &page.records).await;
+    if page.bytes <= INLINE_BYTES_MAX && !writer.has_schemas {
+        return Ok(response(writer, page, end_offset));
+    }
+    if is_quick {
+        reserve_memory(&context).await;
+    }
+    context.offload(move || response(writer, page, end_offset)).await.map_err(failed)
+}
+
+/// Waits until the client's budget admits a response whose size is not known yet.
+async fn reserve_memory(context: &RequestContext) {
+    if let Some(slot) = context.slot() {
         slot.builds(INFLATE_BYTES_MAX).await;
     }
-    let page =
-        context.offload(move || page(&result, offset, limit)).await.map_err(failed)?.map_err(for_http)?;
-    let writer = Writer::new(&context, &topic, &page.records).await;
-    context.offload(move || response(writer, page, end_offset)).await.map_err(failed)
+}
+
+/// Fetches the batches of `limit` records, as far as they exist and fit into [`FETCH_BYTES_MAX`].
+async fn fetch_page(
+    context: &RequestContext,
+    item: v1::FetchItem,
+    limit: usize,
+    max_wait_ms: u32,
+) -> Result<v1::FetchResult, Status> {
+    let from = item.offset;
+    let fetch = |offset: i64, max_bytes: usize, max_wait_ms: u32| {
+        let request = v1::FetchRequest {
+            items: vec![v1::FetchItem { offset, ..item.clone() }],
+            max_wait_ms,
+            min_bytes: 1,
+            max_bytes: max_bytes as u32,
+            ..Default::default()
+        };
+        context.relay_fetch(request, PATIENCE)
+    };
+
+    let first_bytes = (limit * FETCH_BYTES_PER_RECORD).min(FETCH_BYTES_MAX);
+    let mut result = fetch(from, first_bytes, max_wait_ms).await.map_err(failed)?.results.remove(0);
+    result.error.take().map_or(Ok(()), |error| Err(for_http(error)))?;
+
+    // The records are larger than assumed. If a further fetch fails, the next request reports it.
+    while let Some((offset, max_bytes)) = missing(&result, from, limit) {
+        let Ok(mut response) = fetch(offset, max_bytes, 0).await else { break };
+        let more = response.results.remove(0);
+        if more.error.is_some() || more.next_offset.is_some() || more.batches.is_empty() {
+            break;
+        }
+        result.last_stable_offset = result.last_stable_offset.max(more.last_stable_offset);
+        result.batches.extend(more.batches);
+    }
+    Ok(result)
+}
+
+/// The offset and the size of a further fetch, if a result may have fewer than `limit` records from the offset `from` on.
+fn missing(result: &v1::FetchResult, from: i64, limit: usize) -> Option<(i64, usize)> {
+    let mut records = 0;
+    let mut next_offset = None;
+    for batch in &result.batches {
+        let header = Header::parse(batch).ok()?;
+        // After compaction, fewer records than offsets may precede `from`.
+        let passed = from.saturating_sub(header.base_offset).max(0);
+        records += usize::try_from(i64::from(header.count) - passed).unwrap_or(0);
+        next_offset = Some(header.last_offset() + 1);
+    }
+
+    let bytes: usize = result.batches.iter().map(Bytes::len).sum();
+    let is_complete = records >= limit || bytes >= FETCH_BYTES_MAX || result.next_offset.is_some();
+    let offset = next_offset.filter(|offset| !is_complete && *offset < result.last_stable_offset)?;
+
+    // At least as much again, so that there are few fetches.
+    let estimate = bytes * (limit - records) / records.max(1);
+    Some((offset, estimate.max(bytes).min(FETCH_BYTES_MAX - bytes)))
 }
 
 /// The number of records in a page.
@@ -124,27 +206,35 @@ async fn start(
 }
 
 /// A batch that cannot be read ends the page, and is the error of the request that begins with it.
-fn page(result: &v1::FetchResult, offset: i64, limit: usize) -> Result<Page, PartitionError> {
-    let (mut page, mut bytes) = (Page { records: Vec::new(), next_offset: offset }, 0);
-    let mut read = |batch: &Bytes| -> Result<bool, batch::Error> {
-        for record in batch::records(batch, INFLATE_BYTES_MAX)? {
+fn page(
+    batches: impl Iterator<Item = Result<Records, batch::Error>>,
+    result: &v1::FetchResult,
+    offset: i64,
+    limit: usize,
+) -> Result<Page, PartitionError> {
+    let mut page = Page { records: Vec::new(), bytes: 0, next_offset: offset };
+    let mut read = |batch: Result<Records, batch::Error>| -> Result<bool, batch::Error> {
+        let records = batch?;
+        let last_offset = records.header().last_offset();
+        page.records.reserve(records.remaining().min(limit - page.records.len()));
+        for record in records {
             let record = record?;
             if record.offset < offset {
                 continue;
             }
-            if page.records.len() == limit || bytes > HTTP_BODY_BYTES_MAX {
+            if page.records.len() == limit || page.bytes > HTTP_BODY_BYTES_MAX {
                 return Ok(false);
             }
             let record = Entry::fetched(result.partition, record);
-            bytes += record.bytes();
+            page.bytes += record.bytes();
             page.next_offset = record.offset + 1;
             page.records.push(record);
         }
         // Compaction may have removed the last records of the batch.
-        page.next_offset = page.next_offset.max(Header::parse(batch)?.last_offset() + 1);
+        page.next_offset = page.next_offset.max(last_offset + 1);
         Ok(true)
     };
-    match result.batches.iter().map(&mut read).find(|is_read| !matches!(is_read, Ok(true))) {
+    match batches.map(&mut read).find(|is_read| !matches!(is_read, Ok(true))) {
         Some(Err(error)) if page.next_offset == offset => return Err(partition_error(&error.into())),
         Some(_) => {}
         None => page.next_offset = page.next_offset.max(result.next_offset.unwrap_or(0)),
@@ -153,7 +243,8 @@ fn page(result: &v1::FetchResult, offset: i64, limit: usize) -> Result<Page, Par
 }
 
 fn response(mut writer: Writer, mut page: Page, end_offset: i64) -> Vec<u8> {
-    let mut out = br#"{"records":["#.to_vec();
+    let mut out = Vec::with_capacity(page.bytes + (page.records.len() + 1) * DOCUMENT_BYTES);
+    out.extend_from_slice(br#"{"records":["#);
     for (at, record) in page.records.iter().enumerate() {
         if out.len() > HTTP_BODY_BYTES_MAX {
             page.next_offset = record.offset;
