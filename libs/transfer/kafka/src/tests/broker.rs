@@ -59,15 +59,16 @@ impl Broker {
     async fn serve(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Option<()> {
         let mut received = BytesMut::new();
         while stream.read_buf(&mut received).await.ok()? > 0 {
-            let Some(frame) = next_request(&mut received).ok()? else { continue };
-            let (header, body) = RequestHeader::read(frame).unwrap();
-            let response = {
-                let mut handlers = self.handlers.lock().unwrap();
-                let (_, handler) = handlers.iter_mut().rfind(|(api, _)| *api == header.api)?;
-                handler(&header, body)?
-            };
-            stream.write_all(&response).await.ok()?;
-            stream.flush().await.ok()?;
+            while let Some(frame) = next_request(&mut received).ok()? {
+                let (header, body) = RequestHeader::read(frame).unwrap();
+                let response = {
+                    let mut handlers = self.handlers.lock().unwrap();
+                    let (_, handler) = handlers.iter_mut().rfind(|(api, _)| *api == header.api)?;
+                    handler(&header, body)?
+                };
+                stream.write_all(&response).await.ok()?;
+                stream.flush().await.ok()?;
+            }
         }
         None
     }
