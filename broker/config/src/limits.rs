@@ -79,9 +79,8 @@ pub(crate) const REMOTE_CACHE_BYTES: std::ops::RangeInclusive<u64> = (32 << 20).
 /// `remote.upload_interval`. An upload to a bucket takes about as long as the minimum.
 pub(crate) const UPLOAD_INTERVAL_MS: std::ops::RangeInclusive<u128> = 100..=86_400_000;
 
-/// The largest key map of the cleaner. It holds 5.5 million keys; more take several runs. With a bit for each offset and the
-/// buffers for batches, a run stays below 128 MiB.
-pub const KEY_MAP_BYTES: usize = 96 * 1024 * 1024;
+/// With several cleaners, each may have a key map of at least this size. It holds 5.5 million keys.
+pub const KEY_MAP_BYTES_MIN: usize = 96 * 1024 * 1024;
 
 /// A broker has one cleaner for this many shards, so that compaction leaves most cores to clients.
 pub const SHARDS_PER_CLEANER: usize = 4;

@@ -1,12 +1,13 @@
 //! Divides `memory_bytes` into the broker's budgets, and sizes its thread pools (ADR 66).
 //!
-//! No budget grows beyond the constant in `limits.rs` that is enough for full speed. What is left is for the page cache.
+//! No budget grows beyond the constant in `limits.rs` that is enough for full speed, and key maps only as far as their keys need.
+//! What is left is for the page cache.
 
 use caudal_broker_node::ShardMemory;
 
 use crate::limits::{
     CATCH_UP_BYTES, CATCH_UP_READS_AT_ONCE, CLEANERS_MAX, CONNECTION_BYTES, FULL_WINDOWS_MEMORY_BYTES,
-    INFLATE_BYTES_MAX, KEY_MAP_BYTES, MEMORY_BYTES, MEMORY_BYTES_PER_SHARD, PEER_BACKLOG_BYTES_MAX,
+    INFLATE_BYTES_MAX, KEY_MAP_BYTES_MIN, MEMORY_BYTES, MEMORY_BYTES_PER_SHARD, PEER_BACKLOG_BYTES_MAX,
     PEER_BUFFER_BYTES_MIN, PEER_CONTROL_BACKLOG_BYTES_MAX, PEER_QUEUE_BYTES_MAX, POOL_THREADS_MAX,
     READER_THREADS, SHARDS_PER_CLEANER, SOCKET_MEMORY_PART, UPLOAD_BYTES, UPLOAD_WORKERS,
 };
@@ -137,15 +138,15 @@ impl Sizing {
         self.threads_per_pool().max(UPLOAD_WORKERS).min(affordable).max(1)
     }
 
-    /// A second cleaner is added only if each gets a key map of the full size: a smaller one rewrites partitions more often.
+    /// A second cleaner is added only if each gets a large key map: a smaller one rewrites partitions more often.
     pub fn cleaners(&self) -> usize {
-        let affordable = self.bytes(Share::KEY_MAPS) / KEY_MAP_BYTES;
+        let affordable = self.bytes(Share::KEY_MAPS) / KEY_MAP_BYTES_MIN;
         (self.shards as usize / SHARDS_PER_CLEANER).min(affordable).clamp(1, CLEANERS_MAX)
     }
 
-    /// For each cleaner.
+    /// The size to which the key map of each cleaner may grow during a run.
     pub fn key_map_bytes(&self) -> usize {
-        self.bytes(Share::KEY_MAPS).min(KEY_MAP_BYTES)
+        self.bytes(Share::KEY_MAPS) / self.cleaners()
     }
 
     fn threads_per_pool(&self) -> usize {
@@ -202,6 +203,16 @@ mod tests {
         assert_eq!(pools(Sizing::new(1 << 30, 32, 32)), [2, 34, 1, 1]);
         assert_eq!(pools(Sizing::new(64 << 30, 32, 32)), [32, 64, 32, 8]);
         assert_eq!(pools(Sizing::ample(1024)), [64, 128, 64, CLEANERS_MAX]);
+    }
+
+    #[test]
+    fn the_cleaners_divide_the_share_of_the_key_maps() {
+        let mebibytes =
+            |memory_bytes, shards| Sizing::new(memory_bytes, shards, shards).key_map_bytes() >> 20;
+        assert_eq!(mebibytes(256 << 20, 2), 8);
+        assert_eq!(mebibytes(12 << 30, 2), 384);
+        assert_eq!(mebibytes(12 << 30, 32), 96, "four cleaners");
+        assert_eq!(mebibytes(64 << 30, 32), 256, "eight cleaners");
     }
 
     #[test]

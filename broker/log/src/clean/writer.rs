@@ -115,8 +115,25 @@ impl CleanWriter {
         batch: &StoredBatch,
         until: Offset,
         now_ms: i64,
-        mut keep: impl FnMut(RecordKey<'_>) -> bool,
+        keep: impl FnMut(RecordKey<'_>) -> bool,
     ) -> Result<bool, CleanError> {
+        let unpacked = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX).ok();
+        self.push_unpacked(batch, unpacked.as_ref(), until, now_ms, keep)?;
+        Ok(unpacked.is_some())
+    }
+
+    /// As [`CleanWriter::push`], for a caller that has tried to decode the batch.
+    ///
+    /// # Errors
+    /// As [`CleanWriter::push`].
+    pub fn push_unpacked(
+        &mut self,
+        batch: &StoredBatch,
+        unpacked: Option<&Unpacked>,
+        until: Offset,
+        now_ms: i64,
+        mut keep: impl FnMut(RecordKey<'_>) -> bool,
+    ) -> Result<(), CleanError> {
         if self.needs_new_file(batch) {
             self.finish(now_ms)?;
         }
@@ -131,16 +148,15 @@ impl CleanWriter {
             summary.digest = summary.digest.wrapping_add(digest_of(offset));
             summary.first_tombstone = summary.first_tombstone.or(is_tombstone.then_some(offset));
         };
-        let unpacked = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX);
-        let kept = match &unpacked {
-            Ok(unpacked) => unpacked.retain(|record| {
+        let kept = match unpacked {
+            Some(unpacked) => unpacked.retain(|record| {
                 let stays = range.contains(&record.offset) && (record.offset >= held_from || keep(record));
                 if stays {
                     count(record.offset, record.is_tombstone);
                 }
                 stays
             }),
-            Err(_) => {
+            None => {
                 count(batch.first().0, false);
                 summary.first_undecodable.get_or_insert(batch.first().0);
                 Ok(vec![batch.bytes.clone()])
@@ -152,7 +168,7 @@ impl CleanWriter {
             self.summary.last_append_time = batch.append_time;
         }
         self.advance(batch.next().min(until));
-        Ok(unpacked.is_ok())
+        Ok(())
     }
 
     fn needs_new_file(&self, batch: &StoredBatch) -> bool {

@@ -12,12 +12,9 @@ use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_log::{CleanError, CleanWriter, Loader, PieceFacts, ReadError, Reader, StoredBatch};
 use caudal_proto::batch::{RecordKey, Unpacked};
 
-use super::key_map::{Hashed, KeyMap, KeyMapConfig};
+use super::key_map::{KeyMap, KeyMapConfig};
 use crate::limits::{CLEANER_STEP_BYTES, CLEANER_WAIT_MS_MAX, INFLATE_BYTES_MAX};
 use crate::{CleanStep, ShardInput};
-
-/// How many keys are hashed before their slots are looked up.
-const KEYS_AT_ONCE: usize = 32;
 
 /// A run that has not finished.
 pub struct CleanTask {
@@ -202,13 +199,16 @@ impl CleanTask {
             }
             let removed_before = self.removed;
             let (tombstones_to, removed) = (self.tombstones_to(), &mut self.removed);
+            let unpacked = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX).ok();
+            let mut is_superseded = map.superseded_among(unpacked.iter().flat_map(keyed_records));
             let keep = |RecordKey { offset, key, is_tombstone }: RecordKey<'_>| {
                 let is_expired = is_tombstone && Offset(offset) < tombstones_to;
-                let goes = is_expired || key.is_some_and(|key| map.is_superseded(key, Offset(offset)));
+                let goes = is_expired || (key.is_some() && is_superseded(Offset(offset)));
                 *removed += u64::from(goes);
                 !goes
             };
-            if !self.writer.push(batch, next, now_ms, keep)? && self.undecodable.is_none() {
+            self.writer.push_unpacked(batch, unpacked.as_ref(), next, now_ms, keep)?;
+            if unpacked.is_none() && self.undecodable.is_none() {
                 tracing::warn!(partition = %self.partition, offset = %batch.first(), "compaction cannot decode a batch; it is kept, and so are the tombstones after it");
                 self.undecodable = Some(batch.first());
             }
@@ -235,15 +235,11 @@ impl CleanTask {
 
 /// Adds the keys of a batch. Those of a batch that cannot be decoded supersede nothing.
 fn map_keys(map: &mut KeyMap, batch: &StoredBatch) {
-    let Ok(unpacked) = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX) else { return };
-    let mut keyed = unpacked.keys().filter_map(|record| Some((record.key?, Offset(record.offset))));
-    let mut hashed: Vec<(Hashed, Offset)> = Vec::with_capacity(KEYS_AT_ONCE);
-    loop {
-        hashed.extend(keyed.by_ref().take(KEYS_AT_ONCE).map(|(key, offset)| (map.hash(key), offset)));
-        if hashed.is_empty() {
-            return;
-        }
-        map.prefetch(hashed.iter().map(|(key, _)| *key));
-        hashed.drain(..).for_each(|(key, offset)| map.insert(key, offset));
+    if let Ok(unpacked) = Unpacked::new(&batch.bytes, INFLATE_BYTES_MAX) {
+        map.extend(keyed_records(&unpacked));
     }
+}
+
+fn keyed_records(batch: &Unpacked) -> impl Iterator<Item = (&[u8], Offset)> {
+    batch.keys().filter_map(|record| Some((record.key?, Offset(record.offset))))
 }
