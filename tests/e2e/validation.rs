@@ -1,5 +1,6 @@
 //! Topics that validate records against schemas. The tests of Pub/Sub, Kinesis, the console and transactions have more cases.
 
+mod hand_offs;
 mod producers;
 mod records;
 mod settings;

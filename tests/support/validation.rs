@@ -39,3 +39,14 @@ pub async fn require_json(broker: &Broker, topic: &str) {
     register(broker, &format!("{topic}-value"), "JSON", r#"{"properties":{"n":{"type":"integer"}}}"#).await;
     broker.ok(("topic alter", (topic, "--set schema.validation.value=full --set schema.encoding=json")));
 }
+
+/// Posts a JSON document. Returns its offset, or the response.
+pub fn post(broker: &Broker, topic: &str, document: &str) -> Result<u64, String> {
+    let line = format!("POST /v1/topics/{topic}/records");
+    let request = crate::registry::request(&line, "Content-Type: application/json\r\n", document);
+    let response = crate::http::raw(broker.address(), request.as_bytes());
+
+    let body = response.split_once("\r\n\r\n").unwrap().1;
+    let body: serde_json::Value = serde_json::from_str(body).unwrap();
+    body["records"][0]["offset"].as_u64().ok_or(response)
+}

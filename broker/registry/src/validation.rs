@@ -7,7 +7,9 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::violation::Violation;
 use caudal_broker_state::{SCHEMA_SUBJECT, SubjectStrategy, Topic, ValidationLevel};
 use caudal_proto::batch::{Codec, Header, INFLATE_BYTES_MAX, Indexed, IndexedRecord};
-use caudal_schema::{Frame, Invalid, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+use caudal_schema::{
+    Allowance, Frame, Invalid, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER,
+};
 
 use crate::State;
 use crate::limits::{BOUND_VERSIONS_MAX, INLINE_VALIDATION_RECORDS_MAX};
@@ -68,13 +70,31 @@ pub fn missing_subject(topic: &Topic, schemas: &State) -> Option<String> {
     })
 }
 
-/// Whether a scan only looks up a few ids, which costs less than a change of threads.
-pub fn is_quick(topic: &Topic, batch: &[u8]) -> bool {
+/// Like [`scan`], but only if that costs less than a change of threads. It compiles no schema, and gives up on an expensive one.
+pub fn scan_briefly(
+    topic: &Topic,
+    schemas: &State,
+    batch: &Bytes,
+    limit: usize,
+) -> Option<Result<Findings, Refusal>> {
+    let header = Header::parse(batch).ok()?;
+    if header.codec() != Ok(Codec::None) || header.count > INLINE_VALIDATION_RECORDS_MAX {
+        return None;
+    }
+
     let settings = topic.config.validation;
-    settings.key.max(settings.value) < ValidationLevel::Full
-        && [settings.key_strategy, settings.value_strategy] == [SubjectStrategy::Topic; 2]
-        && Header::parse(batch)
-            .is_ok_and(|it| it.codec() == Ok(Codec::None) && it.count <= INLINE_VALIDATION_RECORDS_MAX)
+    let checks_payloads = settings.key.max(settings.value) == ValidationLevel::Full;
+    let needs_record_names = [settings.key_strategy, settings.value_strategy] != [SubjectStrategy::Topic; 2];
+    let allowance = match (checks_payloads, needs_record_names) {
+        // It only looks up ids.
+        (false, false) => Allowance::unlimited(),
+        // The search for a record's name is not counted.
+        (_, true) if header.count > 1 => return None,
+        _ => Allowance::brief(batch.len())?,
+    };
+
+    let findings = scan_within(topic, schemas, batch, limit, &allowance, &|| allowance.is_exhausted());
+    (!allowance.is_exhausted()).then_some(findings)
 }
 
 /// Finds up to `limit` invalid records.
@@ -85,12 +105,24 @@ pub fn scan(
     limit: usize,
     is_cancelled: &dyn Fn() -> bool,
 ) -> Result<Findings, Refusal> {
+    scan_within(topic, schemas, batch, limit, &Allowance::unlimited(), is_cancelled)
+}
+
+fn scan_within(
+    topic: &Topic,
+    schemas: &State,
+    batch: &Bytes,
+    limit: usize,
+    allowance: &Allowance,
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<Findings, Refusal> {
     let settings = topic.config.validation;
     let part = |name, header, level, strategy| {
         let subject = format!("{}-{name}", topic.name);
         Part {
             topic,
             schemas,
+            allowance,
             name,
             header,
             level,
@@ -133,6 +165,7 @@ pub fn scan(
 struct Part<'a> {
     topic: &'a Topic,
     schemas: &'a State,
+    allowance: &'a Allowance,
     name: &'static str,
     header: &'static str,
     level: ValidationLevel,
@@ -167,7 +200,10 @@ impl Part<'_> {
             })?,
         };
         if self.level == ValidationLevel::Full {
-            self.schema(id)?.validate(frame.payload).map_err(|invalid| self.mismatch(id, &invalid))?;
+            let allowance = self.allowance;
+            self.schema(id)?
+                .validate_within(frame.payload, allowance)
+                .map_err(|invalid| self.mismatch(id, &invalid))?;
         }
         Ok(())
     }
@@ -175,9 +211,14 @@ impl Part<'_> {
     /// If no version matches, the error is that of the latest.
     fn check_bound(&mut self, bytes: &[u8]) -> Result<(), Violation> {
         let (is_json, mut latest, mut tried) = (self.topic.config.validation.is_json, None, 0);
+        let allowance = self.allowance;
         while let Some(&id) = self.bound.as_ref().and_then(|ids| ids.get(tried)) {
             let checked = self.schema(id).map(|schema| {
-                if is_json { schema.validate_json(bytes) } else { schema.validate(Payload::bare(bytes)) }
+                if is_json {
+                    schema.validate_json_within(bytes, allowance)
+                } else {
+                    schema.validate_within(Payload::bare(bytes), allowance)
+                }
             });
             match checked.and_then(|checked| checked.map_err(|invalid| self.mismatch(id, &invalid))) {
                 Ok(()) => return Ok(()),
@@ -215,6 +256,10 @@ impl Part<'_> {
     fn schema(&mut self, id: i32) -> Result<&Schema, Violation> {
         let schema = match self.parsed.take() {
             Some((known, schema)) if known == id => schema,
+            _ if self.allowance.is_limited() => self.schemas.cached(id).ok_or_else(|| {
+                self.allowance.exhaust();
+                self.violation(format!("schema {id} is not compiled yet"))
+            })?,
             _ => self
                 .schemas
                 .parsed(id)

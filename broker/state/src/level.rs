@@ -24,5 +24,8 @@ pub(crate) const LENDERS_LEVEL: u32 = 5;
 /// The level from which a topic can have the settings `key.index` and `key.partitioner`.
 pub const KEY_SETTINGS_LEVEL: u32 = 5;
 
+/// The level from which brokers take leases on the schema registry, because every leader of its log then respects them.
+pub const SCHEMA_LEASES_LEVEL: u32 = 5;
+
 #[cfg(test)]
 pub(super) mod fields;

@@ -70,7 +70,7 @@ pub use groups::{
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
 pub use level::KEY_SETTINGS_LEVEL;
-pub use level::{FLOOR_LEVEL, LEVEL, POSTPONING_LEVEL};
+pub use level::{FLOOR_LEVEL, LEVEL, POSTPONING_LEVEL, SCHEMA_LEASES_LEVEL};
 pub use member::{Member, NewMember};
 pub use producer_ids::random_producer_id;
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

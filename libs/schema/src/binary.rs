@@ -1,7 +1,7 @@
 //! The primitives of Avro and Protobuf, and the bound on what a record can expand to.
 
 use crate::limits::{DEPTH_MAX, TREE_BYTES_MAX, VALUE_BYTES, expansion_max, work_max};
-use crate::{Invalid, Problem};
+use crate::{Allowance, Invalid, Problem};
 
 /// A part of a payload. No length is trusted before it has been compared with the remaining bytes.
 #[derive(Debug, Clone, Copy)]
@@ -89,6 +89,16 @@ impl Budget {
     /// For the tree of a typed record.
     pub(crate) fn of_tree() -> Budget {
         Budget { limit: TREE_BYTES_MAX, spent: 0 }
+    }
+
+    /// Lowers the limit. The caller must [`Budget::settle`] afterwards.
+    pub(crate) fn limit_to(&mut self, allowance: &Allowance) {
+        self.limit = self.limit.min(allowance.left());
+    }
+
+    /// Charges what was spent.
+    pub(crate) fn settle(&self, allowance: &Allowance) -> Result<(), Invalid> {
+        allowance.spend(self.spent)
     }
 
     /// The number of values that cost as much as was spent.

@@ -19,7 +19,8 @@ use limits::Budget;
 use rules::{Check, Graph, Id, NOTHING};
 
 use crate::error::shortened;
-use crate::{Format, Incompatibility, Invalid, Reference, Row, SchemaError, json};
+use crate::limits::WORK_PER_JSON_STEP;
+use crate::{Allowance, Format, Incompatibility, Invalid, Reference, Row, SchemaError, json};
 
 /// What is wrong with a schema or a payload.
 struct Fault {
@@ -117,9 +118,21 @@ impl JsonSchema {
 
     /// Checks that `payload` is one JSON value that conforms to the schema.
     pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), Invalid> {
+        self.validate_within(payload, &Allowance::unlimited())
+    }
+
+    pub(crate) fn validate_within(&self, payload: &[u8], allowance: &Allowance) -> Result<(), Invalid> {
         let document = Document::parse(payload)?;
-        let mut budget = Budget::for_payload(payload.len(), self.graph.bytes);
-        Ok(validate::validate(&self.graph, self.root, document.root(), &mut budget)?)
+        let mut budget = Budget::for_payload(payload.len(), self.graph.bytes)
+            .at_most(allowance.left() / WORK_PER_JSON_STEP);
+        let steps = budget.left();
+
+        let outcome = validate::validate(&self.graph, self.root, document.root(), &mut budget);
+        if budget.is_exhausted() {
+            allowance.exhaust();
+        }
+        allowance.spend((steps - budget.left()) * WORK_PER_JSON_STEP)?;
+        Ok(outcome?)
     }
 
     /// Removes the null members of a row, and validates the rest.

@@ -3,6 +3,7 @@
 //! Start with [`Schema`] and [`Frame`]. The crate does no I/O, and [`limits`] bounds the cost of every call. The public modules
 //! are for programs that build their own values from records.
 
+mod allowance;
 pub mod avro;
 mod bare;
 mod binary;
@@ -25,6 +26,7 @@ mod time;
 pub mod value;
 mod writer;
 
+pub use allowance::Allowance;
 pub use bare::{decode_bare, read_bare};
 pub use compatibility::{Compatibility, Incompatibility};
 pub use error::{Invalid, Problem, SchemaError};

@@ -72,3 +72,24 @@ pub(crate) fn expansion_max(bytes: usize) -> usize {
 pub(crate) fn work_max(bytes: usize) -> usize {
     bytes.saturating_mul(256).saturating_add(128 << 10)
 }
+
+/// The input of a brief [`Allowance`](crate::Allowance).
+pub(crate) const BRIEF_BYTES_MAX: usize = 4096;
+
+/// What such an allowance has for any input: enough for about 100 values, such as defaults.
+pub(crate) const BRIEF_WORK_BASE: usize = 100 * VALUE_BYTES;
+
+/// What each byte of the input adds, so that many tiny requests cannot cause much work.
+pub(crate) const BRIEF_WORK_PER_BYTE: usize = 32;
+
+/// The most that it has.
+pub(crate) const BRIEF_WORK_MAX: usize = 1200 * VALUE_BYTES;
+
+/// What it is charged for each key or value.
+pub(crate) const WORK_PER_PAYLOAD: usize = 128;
+
+/// What it is charged for each of their bytes.
+pub(crate) const WORK_PER_INPUT_BYTE: usize = 8;
+
+/// What it is charged for a step of a JSON schema.
+pub(crate) const WORK_PER_JSON_STEP: usize = 8;

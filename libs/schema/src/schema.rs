@@ -9,7 +9,7 @@ use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX, expansi
 use crate::output::Output;
 use crate::protobuf::{MapForms, Protobuf, spells_out_entries};
 use crate::value::Value;
-use crate::{Incompatibility, Invalid, Payload, Problem, Row, SchemaError, TimeType, json};
+use crate::{Allowance, Incompatibility, Invalid, Payload, Problem, Row, SchemaError, TimeType, json};
 
 /// A schema language.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -244,18 +244,29 @@ impl Schema {
 
     /// Checks a key or a value. A valid Avro or proto3 payload needs no allocation.
     pub fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
+        self.validate_within(payload, &Allowance::unlimited())
+    }
+
+    /// Like [`Schema::validate`], with a limit on the work.
+    pub fn validate_within(&self, payload: Payload<'_>, allowance: &Allowance) -> Result<(), Invalid> {
+        allowance.begin(payload.bytes)?;
         match &self.0 {
-            Parsed::Avro(avro) => avro.read(payload.bytes, &mut ()),
-            Parsed::Protobuf(protobuf) => protobuf.validate(payload),
-            Parsed::Json(json) => json.validate(payload.bytes),
+            Parsed::Avro(avro) => avro.validate(payload.bytes, allowance),
+            Parsed::Protobuf(protobuf) => protobuf.validate_within(payload, allowance),
+            Parsed::Json(json) => json.validate_within(payload.bytes, allowance),
         }
     }
 
     /// Checks plain JSON against a schema of any format. For Protobuf, it must match the first message.
     pub fn validate_json(&self, document: &[u8]) -> Result<(), Invalid> {
+        self.validate_json_within(document, &Allowance::unlimited())
+    }
+
+    /// Like [`Schema::validate_json`], with a limit on the work.
+    pub fn validate_json_within(&self, document: &[u8], allowance: &Allowance) -> Result<(), Invalid> {
         match &self.0 {
-            Parsed::Json(json) => json.validate(document),
-            _ => self.encode(document, None).map(drop),
+            Parsed::Json(_) => self.validate_within(Payload::bare(document), allowance),
+            _ => self.encode_with(document, None, false, allowance).map(drop),
         }
     }
 
@@ -319,23 +330,30 @@ impl Schema {
 
     /// Encodes a JSON document. `message` is the name of a Protobuf message type; the default is the first one.
     pub fn encode(&self, document: &[u8], message: Option<&str>) -> Result<Encoded, Invalid> {
-        self.encode_with(document, message, false)
+        self.encode_with(document, message, false, &Allowance::unlimited())
     }
 
     /// Like [`Schema::encode`], for a document whose types were guessed, such as a row of a CSV file. Avro and Protobuf fields
     /// convert between strings and other scalars, take null for an absent value, and take UTC for a missing offset.
     /// If a JSON schema rejects the document, it is tried again without its null members.
     pub fn encode_coercing(&self, document: &[u8], message: Option<&str>) -> Result<Encoded, Invalid> {
-        self.encode_with(document, message, true)
+        self.encode_with(document, message, true, &Allowance::unlimited())
     }
 
-    fn encode_with(&self, document: &[u8], message: Option<&str>, coerce: bool) -> Result<Encoded, Invalid> {
+    pub(crate) fn encode_with(
+        &self,
+        document: &[u8],
+        message: Option<&str>,
+        coerce: bool,
+        allowance: &Allowance,
+    ) -> Result<Encoded, Invalid> {
+        allowance.begin(document)?;
         let bytes = match &self.0 {
-            Parsed::Protobuf(protobuf) => return protobuf.encode(document, message, coerce),
-            Parsed::Avro(avro) => avro.encode(document, coerce)?,
+            Parsed::Protobuf(protobuf) => return protobuf.encode(document, message, coerce, allowance),
+            Parsed::Avro(avro) => avro.encode(document, coerce, allowance)?,
             Parsed::Json(json) => {
                 let document = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
-                match json.validate(document) {
+                match json.validate_within(document, allowance) {
                     Ok(()) => document.to_vec(),
                     Err(_) if coerce => json.without_nulls(document)?,
                     Err(error) => return Err(error),

@@ -1,5 +1,6 @@
 //! What the tests of Avro and Protobuf share.
 
+mod allowance;
 mod avro;
 mod bounds;
 mod compatibility;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Encoded, Invalid, Payload, Schema, json};
+use crate::{Allowance, Encoded, Invalid, Payload, Schema, json};
 
 /// How a topic stores its values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,9 +51,17 @@ impl Writer {
 
     /// The bytes to store for a JSON document.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Invalid> {
+        self.encode_within(json, &Allowance::unlimited())
+    }
+
+    /// Like [`Writer::encode`], with a limit on the work.
+    pub fn encode_within(&self, json: &[u8], allowance: &Allowance) -> Result<Vec<u8>, Invalid> {
+        if self.coerces || self.message.is_some() {
+            // Their additional work is not counted.
+            allowance.exhaust();
+        }
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json).trim_ascii();
-        let encode = if self.coerces { Schema::encode_coercing } else { Schema::encode };
-        let encoded = encode(&self.schema, json, self.message.as_deref())?;
+        let encoded = self.schema.encode_with(json, self.message.as_deref(), self.coerces, allowance)?;
         Ok(match self.layout {
             Layout::Framed => encoded.framed(self.id),
             Layout::Bare => encoded.bytes,
@@ -80,8 +88,14 @@ impl Writer {
 
     /// Like [`Writer::encode`]. Users write keys without quotes, so one that does not match is also tried as a string.
     pub fn encode_key(&self, key: &[u8]) -> Result<Vec<u8>, Invalid> {
-        let as_string = || self.encode(json::quoted(str::from_utf8(key).ok()?).as_bytes()).ok();
-        self.encode(key).or_else(|why| as_string().ok_or(why))
+        self.encode_key_within(key, &Allowance::unlimited())
+    }
+
+    /// Like [`Writer::encode_key`], with a limit on the work.
+    pub fn encode_key_within(&self, key: &[u8], allowance: &Allowance) -> Result<Vec<u8>, Invalid> {
+        let encode = |json: &[u8]| self.encode_within(json, allowance);
+        let as_string = || encode(json::quoted(str::from_utf8(key).ok()?).as_bytes()).ok();
+        encode(key).or_else(|why| as_string().ok_or(why))
     }
 
     /// The bytes to store for a value that is already in the schema's encoding.

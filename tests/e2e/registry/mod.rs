@@ -1,5 +1,6 @@
 //! The schema registry: its REST API and its topic.
 
+mod leases;
 mod rest;
 mod storage;
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::violation::Violation;
-use caudal_broker_registry::validation::{Findings, is_quick, scan};
+use caudal_broker_registry::validation::{Findings, scan, scan_briefly};
 use caudal_broker_state::{AUDIT_TOPIC, Topic};
 use caudal_proto::batch::{Builder, Codec};
 use tokio::sync::{Semaphore, oneshot};
@@ -172,8 +172,8 @@ impl RequestContext {
         batch: &Bytes,
         limit: usize,
     ) -> Result<Findings, Refusal> {
-        if is_quick(topic, batch) {
-            return scan(topic, &schemas, batch, limit, &|| false);
+        if let Some(findings) = scan_briefly(topic, &schemas, batch, limit) {
+            return findings;
         }
         let validating = &self.areas.records.validating;
         let user =

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_broker_base::ids::{Offset, PartitionId, TopicId};
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, TopicId};
 use caudal_broker_state::{Reply, Request};
 use caudal_proto::v1::coordinate_schemas_request::Action;
 use caudal_proto::v1::{CoordinateSchemasRequest, CoordinateSchemasResponse};
@@ -32,9 +32,12 @@ impl RequestContext {
         &self,
         id: PartitionId,
         action: Action,
+        wants_lease: bool,
     ) -> Boxed<'_, Result<CoordinateSchemasResponse, Failed>> {
         Box::pin(async move {
-            let (broker, request) = (&self.as_broker(), &CoordinateSchemasRequest { action: Some(action) });
+            let broker = &self.as_broker();
+            let lease_holder = wants_lease.then(|| self.node());
+            let request = &CoordinateSchemasRequest { action: Some(action), lease_holder };
             let attempt = |other| async move {
                 match other {
                     Some(leader) => {
@@ -57,7 +60,12 @@ impl RequestContext {
             self.check_broker()?;
             let (broker, mut response) = (self.as_broker(), CoordinateSchemasResponse::default());
             match request.action.ok_or_else(|| invalid("action", "an action is required"))? {
-                Action::ReadFrom(offset) => return broker.read_log(offset).await,
+                Action::ReadFrom(offset) => {
+                    let leased =
+                        request.lease_holder.is_some_and(|node| self.grant_schema_lease(NodeId(node)));
+                    response = CoordinateSchemasResponse { leased, ..broker.read_log(offset).await? };
+                }
+                Action::EndLease(_) => self.areas.schemas.lease.revoke(),
                 Action::Create(_) => broker.change_catalog(Request::CreateSchemasTopic).await?,
                 Action::RaiseIdFloor(id) => broker.change_catalog(Request::RaiseSchemaIdFloor(id)).await?,
                 Action::ConfirmAbsent(_) => {
@@ -65,6 +73,8 @@ impl RequestContext {
                     if self.has_schemas() {
                         return Err(Refusal::LeaderNotReady);
                     }
+                    // It needs no record, because the log's first leader waits for it to expire.
+                    response.leased = request.lease_holder.is_some();
                 }
                 Action::EpochOf(topic) => {
                     let topic = TopicId::from_slice(&topic)
@@ -100,8 +110,8 @@ impl RequestContext {
         for (node, replica) in
             placement.all().filter(|(_, replica)| quorums.iter().any(|it| it.contains(&replica.0)))
         {
-            let request =
-                CoordinateSchemasRequest { action: Some(Action::EpochOf(topic_id_bytes(id.topic))) };
+            let action = Some(Action::EpochOf(topic_id_bytes(id.topic)));
+            let request = CoordinateSchemasRequest { action, lease_holder: None };
             votes.push(async move {
                 let agrees = node.0 == self.node()
                     || self
@@ -127,7 +137,7 @@ impl RequestContext {
         let epoch = self.confirm_leadership(LOG).await?;
         let view = PartitionHandle(locate::view(&self.views, LOG)?);
         let (offset, end) = (view.log_start().max(Offset(from)), view.high_watermark().0);
-        let mut response = CoordinateSchemasResponse { batches: Vec::new(), next_offset: end, end, epoch };
+        let mut response = CoordinateSchemasResponse { next_offset: end, end, epoch, ..Default::default() };
         if offset.0 >= end {
             return Ok(response);
         }

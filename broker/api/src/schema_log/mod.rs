@@ -3,4 +3,5 @@
 //! It is separate from `schemas` because it reads the log through `records`, which validates batches against `schemas`.
 
 mod leader;
+mod leases;
 mod write;

@@ -76,7 +76,7 @@ impl RequestContext {
             let Some(change) = change else { return Ok(response) };
             if !self.has_schemas() {
                 self.views.catalog().check_schemas_name()?;
-                self.call_registry(PartitionId::CONTROL, Action::Create(true)).await?;
+                self.call_registry(PartitionId::CONTROL, Action::Create(true), false).await?;
                 continue;
             }
             if let Some(response) = self.forward_call(LOG, call.clone()).await? {
@@ -87,7 +87,7 @@ impl RequestContext {
                 turn = Some(self.areas.schemas.turn.lock().await);
             }
             if let Some(floor) = change.floor {
-                self.call_registry(PartitionId::CONTROL, Action::RaiseIdFloor(floor)).await?;
+                self.call_registry(PartitionId::CONTROL, Action::RaiseIdFloor(floor), false).await?;
             }
             match self.append_change(change).await {
                 Ok(()) => break response,
@@ -112,8 +112,11 @@ impl RequestContext {
             advance_to: Offset(0),
             trim_to: Offset(0),
         };
+        let suspension = Box::pin(self.end_schema_leases()).await?;
         let appending = self.audited(|context| async move {
+            // This task outlives a cancelled request, so no lease is granted while the change may still be committed.
             context.shards.with(allowed).import(LOG, import).await?;
+            drop(suspension);
             Ok(([description], ()))
         });
         appending.await

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use caudal_broker_registry::State;
+use caudal_broker_state::SCHEMA_LEASES_LEVEL;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::timeout;
 
 use super::Snapshot;
+use super::lease::{Grants, Lease};
 use super::threads::Threads;
 use crate::RequestContext;
 use crate::errors::{Refusal, RegistryRefusal};
@@ -25,6 +27,8 @@ pub(crate) struct Follower {
     pub(crate) served: watch::Sender<(u64, Option<Refusal>)>,
     /// Lets the writers on the leader take turns. Safety does not depend on it.
     pub(crate) turn: Mutex<()>,
+    pub(crate) lease: Lease,
+    pub(crate) grants: Grants,
     pub(super) threads: Threads,
 }
 
@@ -36,6 +40,16 @@ impl RequestContext {
     /// The state that this broker has read last.
     pub(crate) fn schema_snapshot(&self) -> Option<Snapshot> {
         self.areas.schemas.state.load_full()
+    }
+
+    /// Like [`RequestContext::current_schemas`], for frequent requests: it waits only if this broker has no lease.
+    pub(super) async fn leased_schemas(&self) -> Result<Snapshot, Refusal> {
+        let is_leased = self.views.catalog().level_in_use() >= SCHEMA_LEASES_LEVEL
+            && self.areas.schemas.lease.claim(self.clock.now().mono_ms);
+        if is_leased && let Some(state) = self.schema_snapshot() {
+            return Ok(state);
+        }
+        Box::pin(self.current_schemas()).await
     }
 
     /// A state with every change that was acknowledged before the call. Errors are retriable.

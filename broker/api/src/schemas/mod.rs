@@ -1,6 +1,7 @@
 //! The schema registry: serves reads from this broker's copy of its state. `schema_log` appends the changes.
 
 pub(crate) mod follower;
+pub(crate) mod lease;
 mod threads;
 mod topic;
 

@@ -48,7 +48,7 @@ impl RequestContext {
     /// The registry is unavailable, the caller may not read a subject, or the topic's `schema.subject` does not exist.
     pub fn topic_writers<'a>(&'a self, topic: &'a Topic) -> Boxed<'a, Result<TopicWriters, Failed>> {
         Box::pin(async move {
-            let (state, (subject, layout)) = (self.current_schemas().await?, layout_of(topic));
+            let (state, (subject, layout)) = (self.leased_schemas().await?, layout_of(topic));
             let key = self.subject_writer(&state, format!("{}-key", topic.name), Layout::Framed).await?;
             Ok(TopicWriters { key, value: self.subject_writer(&state, subject, layout).await? })
         })
@@ -68,9 +68,15 @@ impl RequestContext {
             }
             found => found?.1.expect("invariant: a subject is found with its version"),
         };
-        let state = Arc::clone(state);
-        let schema =
-            self.on_registry_thread(Work::Read, move |_| state.parsed(id)).await?.map_err(Refusal::from)?;
+        let schema = match state.cached(id) {
+            Some(schema) => schema,
+            None => {
+                let state = Arc::clone(state);
+                self.on_registry_thread(Work::Read, move |_| state.parsed(id))
+                    .await?
+                    .map_err(Refusal::from)?
+            }
+        };
         Ok(Some(SubjectWriter { subject, version, writer: Writer::new(schema, id, layout) }))
     }
 
@@ -89,6 +95,11 @@ impl RequestContext {
 }
 
 impl RecordReader {
+    /// Whether values are decoded even if they name no schema.
+    pub fn has_bare_subject(&self) -> bool {
+        self.bare.is_some()
+    }
+
     /// The schema that a key or a value names in its prefix or its header. A small 64-bit number looks like id 0.
     pub fn frame<'a>(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Frame<'a>> {
         Frame::find(bytes, header).filter(|frame| frame.id > SchemaId::Number(0))

@@ -12,11 +12,20 @@ use crate::json::{self, Json};
 use crate::limits::VALUE_BYTES;
 use crate::scalar::{INT32, INT64};
 use crate::time::Temporal;
-use crate::{Invalid, Problem};
+use crate::{Allowance, Invalid, Problem};
 
 impl Avro {
-    pub(crate) fn encode(&self, document: &[u8], coerce: bool) -> Result<Vec<u8>, Invalid> {
-        Encoder { coerce, ..Encoder::new(self, document.len()) }.root(&json::parse(document)?)
+    pub(crate) fn encode(
+        &self,
+        document: &[u8],
+        coerce: bool,
+        allowance: &Allowance,
+    ) -> Result<Vec<u8>, Invalid> {
+        let mut encoder = Encoder { coerce, ..Encoder::new(self, document.len()) };
+        encoder.budget.limit_to(allowance);
+
+        let encoded = encoder.root(&json::parse(document)?);
+        encoder.budget.settle(allowance).and(encoded)
     }
 
     /// Like [`Avro::encode`], but truncates times to their unit, and takes the position of an enum's symbol.

@@ -2,7 +2,7 @@
 
 use super::{Avro, Encoding, TypeId};
 use crate::binary::{Budget, Reader};
-use crate::{Invalid, Scalar};
+use crate::{Allowance, Invalid, Scalar};
 
 /// What the next value is within the record, array, map or union that contains it.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +47,18 @@ impl Avro {
         self.read_type(self.root, payload, visitor)
     }
 
+    pub(crate) fn validate(&self, payload: &[u8], allowance: &Allowance) -> Result<(), Invalid> {
+        if self.is_raw() {
+            return Ok(());
+        }
+        let budget = Budget::of_work(payload.len());
+        let mut walk = Walk { schema: self, reader: Reader::new(payload), budget, visitor: &mut () };
+        walk.budget.limit_to(allowance);
+
+        let outcome = walk.payload(self.root);
+        walk.budget.settle(allowance).and(outcome)
+    }
+
     pub(super) fn read_type<V: Visitor>(
         &self,
         id: TypeId,
@@ -55,9 +67,7 @@ impl Avro {
     ) -> Result<(), Invalid> {
         let budget =
             if V::KEEPS_VALUES { Budget::of_memory(payload.len()) } else { Budget::of_work(payload.len()) };
-        let mut walk = Walk { schema: self, reader: Reader::new(payload), budget, visitor };
-        walk.value(id, 0)?;
-        if walk.reader.rest.is_empty() { Ok(()) } else { Err(walk.reader.malformed("extra bytes")) }
+        Walk { schema: self, reader: Reader::new(payload), budget, visitor }.payload(id)
     }
 }
 
@@ -69,6 +79,11 @@ struct Walk<'a, V> {
 }
 
 impl<'a, V: Visitor> Walk<'a, V> {
+    fn payload(&mut self, id: TypeId) -> Result<(), Invalid> {
+        self.value(id, 0)?;
+        if self.reader.rest.is_empty() { Ok(()) } else { Err(self.reader.malformed("extra bytes")) }
+    }
+
     fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Invalid> {
         self.budget.value(depth)?;
         match &self.schema.types[id].encoding {

@@ -39,6 +39,14 @@ impl Budget {
         Self(((payload_bytes + 1).saturating_mul(STEPS_PER_PAYLOAD_BYTE) + schema_bytes).min(STEPS_MAX))
     }
 
+    pub(super) fn at_most(self, steps: usize) -> Self {
+        Self(self.0.min(steps))
+    }
+
+    pub(super) fn left(&self) -> usize {
+        self.0
+    }
+
     pub(super) fn for_comparison() -> Self {
         Self(STEPS_MAX)
     }

@@ -211,6 +211,9 @@ impl<'a> Validator<'a, '_> {
                     closest = Some(closest.map_or(failure, |closest| closest.closer(failure, value)))
                 }
             }
+            if self.budget.is_exhausted() {
+                break;
+            }
         }
         match closest {
             Some(failure) if matches == 0 => Err(failure),

@@ -14,7 +14,7 @@ use crate::json::{self, Json};
 use crate::limits::DEPTH_MAX;
 use crate::scalar::{INT32, INT64};
 use crate::time::{SECOND, Temporal};
-use crate::{Encoded, Invalid, Payload, Problem};
+use crate::{Allowance, Encoded, Invalid, Payload, Problem};
 
 impl Protobuf {
     pub(crate) fn encode(
@@ -22,12 +22,14 @@ impl Protobuf {
         document: &[u8],
         message: Option<&str>,
         coerce: bool,
+        allowance: &Allowance,
     ) -> Result<Encoded, Invalid> {
         let (id, message_indexes) = self.find(message)?;
         let mut encoder = Encoder { schema: self, out: Vec::new(), coerce };
         encoder.message(id, &json::parse(document)?, 0)?;
         // This finds missing required fields, and checks the bytes of unknown ones.
-        self.validate(Payload { message_indexes: Some(&message_indexes), bytes: &encoder.out })?;
+        let payload = Payload { message_indexes: Some(&message_indexes), bytes: &encoder.out };
+        self.validate_within(payload, allowance)?;
         Ok(Encoded { message_indexes, bytes: encoder.out })
     }
 }

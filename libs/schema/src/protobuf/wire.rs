@@ -5,7 +5,7 @@ use prost::encoding::WireType;
 use super::{Decoder, Field, Kind, Label, MessageId, Protobuf};
 use crate::binary::Reader;
 use crate::limits::DEPTH_MAX;
-use crate::{Invalid, Payload, Problem};
+use crate::{Allowance, Invalid, Payload, Problem};
 
 pub(super) const FIELD_NUMBER_MAX: u32 = (1 << 29) - 1;
 
@@ -46,16 +46,33 @@ pub(super) fn content<'a>(
 impl Protobuf {
     /// Undeclared fields are valid. A declared field with another wire type is not, because consumers would silently skip it.
     pub fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
+        self.validate_within(payload, &Allowance::unlimited())
+    }
+
+    pub(crate) fn validate_within(&self, payload: Payload<'_>, allowance: &Allowance) -> Result<(), Invalid> {
+        // The selection may pass every message type.
+        allowance.spend(self.messages.len())?;
         let (id, message) = self.select(payload)?;
-        if self.scan(id, message, 0)? {
+        if self.scan(id, message, 0, allowance)? {
             return Ok(());
         }
+
+        // The rest is rare, and its cost depends on the schema, so no limited allowance is enough.
+        allowance.spend(usize::MAX)?;
         // A message can occur in several parts, which only together need to have its required fields.
         self.check_required(&mut Decoder::new(self, payload), id, &[message], 0)
     }
 
     /// Returns whether it is certain that no required field is missing.
-    fn scan(&self, id: MessageId, whole: Reader<'_>, depth: usize) -> Result<bool, Invalid> {
+    fn scan(
+        &self,
+        id: MessageId,
+        whole: Reader<'_>,
+        depth: usize,
+        allowance: &Allowance,
+    ) -> Result<bool, Invalid> {
+        // Nested groups are read once for each level.
+        allowance.spend(whole.rest.len())?;
         let (message, mut reader) = (&self.messages[id], whole);
         let (mut present, mut is_complete) = (0_u128, true);
         while !reader.rest.is_empty() {
@@ -66,7 +83,7 @@ impl Protobuf {
                 continue;
             };
             is_complete &= self
-                .scan_field(field, wire_type, &mut reader, depth)
+                .scan_field(field, wire_type, &mut reader, depth, allowance)
                 .map_err(|error| locate(error, field, &whole.rest[..before]))?;
             if let Ok(bit @ ..128) = message.required.binary_search(&number) {
                 present |= 1 << bit;
@@ -81,13 +98,14 @@ impl Protobuf {
         wire_type: WireType,
         reader: &mut Reader<'_>,
         depth: usize,
+        allowance: &Allowance,
     ) -> Result<bool, Invalid> {
         if wire_type != field.wire_type && !field.is_packed_as(wire_type) {
             return Err(reader.malformed("a value of another type"));
         }
         let mut value = content(reader, Some(field.number), wire_type, depth)?;
         match field.kind {
-            Kind::Message(id) => return self.scan(id, value, depth + 1),
+            Kind::Message(id) => return self.scan(id, value, depth + 1, allowance),
             Kind::String => _ = value.text()?,
             _ => {
                 while wire_type != field.wire_type && !value.rest.is_empty() {

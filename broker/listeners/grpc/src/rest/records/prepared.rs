@@ -8,7 +8,7 @@ use caudal_broker_api::errors::{Refusal, invalid, shown};
 use caudal_broker_api::relay::{HeaderRef, NewRecord, RecordId, Records, invalid_record};
 use caudal_broker_api::schemas::{SubjectWriter, TopicWriters};
 use caudal_proto::record_id;
-use caudal_schema::{Invalid, Layout};
+use caudal_schema::{Allowance, Invalid, Layout};
 
 use super::documents;
 use super::headers::{CONTENT_TYPE, Header};
@@ -67,27 +67,29 @@ impl Prepared {
     /// # Errors
     /// A record is invalid, the records are too large, or their memory is not available now.
     pub(super) fn new(
-        request: Request,
+        request: &Request,
         body: Vec<u8>,
         writers: &TopicWriters,
+        allowance: &Allowance,
         slot: Option<Arc<RequestSlot>>,
     ) -> Result<Prepared, Refusal> {
-        let Request { format, key, ids, mut headers, .. } = request;
-        let ranges = match format {
+        let Request { format, key, ids, .. } = request;
+        let ranges = match *format {
             Format::Documents(content) => {
                 documents::split(&body, content).map_err(|why| invalid("body", why))?
             }
             Format::EventData | Format::Raw => Vec::from_iter(Some(0..body.len() as u32)),
         };
         let documents = Slices { buffer: body, ranges };
+        let mut headers = request.headers.clone();
         if writers.value.as_ref().is_some_and(|it| it.writer.layout != Layout::Json) {
             // The media type is that of the request, and no longer that of the value.
             headers.retain(|(name, _)| name != CONTENT_TYPE);
         }
-        let shared_key = match (&key, &writers.key) {
+        let shared_key = match (key, &writers.key) {
             (Key::Shared(key), None) => Some(key.clone().into_bytes()),
             (Key::Shared(key), Some(subject)) => {
-                Some(encode_key(subject, key).map_err(|why| invalid_record(0, why))?)
+                Some(encode_key(subject, key, allowance).map_err(|why| invalid_record(0, why))?)
             }
             (Key::None | Key::Field(_), _) => None,
         };
@@ -100,17 +102,21 @@ impl Prepared {
         let mut memory = Memory { slot, bytes: 0, charged: 0 };
         memory.add(documents.ranges.len() * repeated_bytes + copied_bytes)?;
 
-        let keys = match &key {
+        let keys = match key {
             Key::Field(name) => Keys::PerRecord(convert(&documents, &mut memory, |_, json, out| {
-                find_key(json, name, writers, out)
+                find_key(json, name, writers, allowance, out)
             })?),
             Key::None | Key::Shared(_) => Keys::Shared(shared_key),
         };
         let is_encoded = writers.value.is_some();
-        let ids = ids.map(|source| Ids::new(&source, &documents, is_encoded, &mut memory)).transpose()?;
+        let ids =
+            ids.as_ref().map(|source| Ids::new(source, &documents, is_encoded, &mut memory)).transpose()?;
         let values = match &writers.value {
             Some(subject) => convert(&documents, &mut memory, |_, json, out| {
-                *out = subject.writer.encode(json).map_err(|why| mismatch("value", subject, &why))?;
+                *out = subject
+                    .writer
+                    .encode_within(json, allowance)
+                    .map_err(|why| mismatch("value", subject, &why))?;
                 Ok(())
             })?,
             None => documents,
@@ -221,17 +227,23 @@ fn find<'a>(document: &'a [u8], parameter: &str, name: &str) -> Result<&'a str, 
     field.ok_or_else(|| format!("its {parameter} {:?} is missing or null", shown(name)))
 }
 
-fn find_key(document: &[u8], name: &str, writers: &TopicWriters, key: &mut Vec<u8>) -> Result<(), String> {
+fn find_key(
+    document: &[u8],
+    name: &str,
+    writers: &TopicWriters,
+    allowance: &Allowance,
+    key: &mut Vec<u8>,
+) -> Result<(), String> {
     let field = find(document, "key_field", name)?;
     match &writers.key {
-        Some(subject) => *key = encode_key(subject, field)?,
+        Some(subject) => *key = encode_key(subject, field, allowance)?,
         None => key.extend_from_slice(documents::text(field)?.as_bytes()),
     }
     Ok(())
 }
 
-fn encode_key(subject: &SubjectWriter, json: &str) -> Result<Vec<u8>, String> {
-    subject.writer.encode_key(json.as_bytes()).map_err(|why| mismatch("key", subject, &why))
+fn encode_key(subject: &SubjectWriter, json: &str, allowance: &Allowance) -> Result<Vec<u8>, String> {
+    subject.writer.encode_key_within(json.as_bytes(), allowance).map_err(|why| mismatch("key", subject, &why))
 }
 
 fn mismatch(part: &str, subject: &SubjectWriter, why: &Invalid) -> String {

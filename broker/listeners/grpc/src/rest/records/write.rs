@@ -8,6 +8,7 @@ use caudal_broker_api::relay::{Stored, Target};
 use caudal_broker_api::schemas::TopicWriters;
 use caudal_broker_api::topics::{partition_id, topic_ref};
 use caudal_proto::delay::check_forwarded;
+use caudal_schema::Allowance;
 use tonic::Status;
 
 use super::failed;
@@ -51,7 +52,7 @@ pub(super) async fn serve(
     Ok(Reply { json: response(&context, &stored, version.as_deref()).await.into_bytes(), version })
 }
 
-/// Encodes, or parses a large body, on the reader pool.
+/// Uses the reader pool to parse a large body, and for an encoding that turns out not to be brief.
 async fn prepare(
     context: &RequestContext,
     request: Request,
@@ -64,7 +65,14 @@ async fn prepare(
     let is_encoded = writers.key.is_some() || writers.value.is_some();
     let is_slow = is_encoded || (is_parsed && body.len() > HTTP_INLINE_BYTES_MAX);
     let slot = context.slot().cloned();
-    let work = move || Prepared::new(request, body, &writers, slot);
+    if is_encoded && let Some(allowance) = Allowance::brief(body.len()) {
+        let prepared = Prepared::new(&request, body.clone(), &writers, &allowance, slot.clone());
+        if !allowance.is_exhausted() {
+            return prepared;
+        }
+    }
+
+    let work = move || Prepared::new(&request, body, &writers, &Allowance::unlimited(), slot);
     if is_slow { context.offload(work).await? } else { work() }
 }
 
