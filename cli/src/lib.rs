@@ -12,6 +12,7 @@ mod clock;
 mod cluster;
 mod cluster_key;
 mod completions;
+mod concurrency;
 mod confirm;
 mod consume;
 mod context;

@@ -295,6 +295,17 @@ impl Admin {
         Ok(topic.partitions.iter().map(|p| p.partition).collect())
     }
 
+    /// Like [`Admin::partitions`], for many topics in one request. Each can fail on its own.
+    ///
+    /// # Errors
+    /// No broker could be reached.
+    pub async fn partitions_of(&self, topics: &[&str]) -> Result<Each<Vec<i32>>, Error> {
+        let found = offsets::each_leaders(&self.client, topics).await?;
+
+        let numbers = |leaders: offsets::Leaders| (0..leaders.topic.count()).collect();
+        Ok(owned(topics).into_iter().zip(found.into_iter().map(|leaders| leaders.map(numbers))).collect())
+    }
+
     /// The addresses at which clients reach the brokers, by node id.
     ///
     /// # Errors

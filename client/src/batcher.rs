@@ -286,6 +286,16 @@ impl Batcher {
         Ok((outcome, index))
     }
 
+    /// Whether a record for this topic would have to wait for its metadata.
+    pub(crate) fn lacks(&self, topic: &str) -> bool {
+        matches!(self.slot(topic), Err(PushError::UnknownTopic))
+    }
+
+    /// How many more topics can be added.
+    pub(crate) fn free_slots(&self) -> usize {
+        PRODUCER_TOPICS_MAX.saturating_sub(self.by_name.len())
+    }
+
     /// The index of a topic.
     fn slot(&self, topic: &str) -> Result<usize, PushError> {
         match self.by_name.get(topic) {

@@ -143,8 +143,12 @@ pub(crate) const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
 /// The same for an import, whose requests are large and share one connection.
 pub(crate) const IMPORT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// How many topics the client changes in one request, so that the command stays well below a broker's limit.
+/// How many topics the client changes or looks up in one request, so that it stays well below a broker's limit.
 pub(crate) const TOPICS_PER_REQUEST: usize = 1000;
+
+/// How many independent requests of one call are in flight. A broker allows 1,024 streams per connection.
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 128;
+
 /// A transactional producer sends its batches when they have this many bytes together, so that they fit into one request.
 pub(crate) const TRANSACTION_BUFFER_BYTES: usize = 8 * 1024 * 1024;
 /// It also sends them when there are this many.

@@ -4,6 +4,7 @@
 //! batches from it and decodes them. See `consumer/task.rs`. A consumer in a group has a second task for the membership and the
 //! assigned partitions: `consumer/member.rs`.
 
+mod assignment;
 mod buffer;
 mod checks;
 mod claims;
@@ -37,6 +38,7 @@ use crate::group::{GroupConfig, Subscription};
 use crate::health::Health;
 use crate::record::Record;
 
+pub use assignment::Assignment;
 pub use decode::RecordBatch;
 pub use grouped::ConsumerEvent;
 pub use records::Records;
@@ -289,10 +291,14 @@ impl Consumer {
 
     /// Starts reading a partition. Returns the first offset. If the partition is already assigned, it is assigned again.
     ///
+    /// A loop that assigns partitions of one topic with the same `start`, and does not pause between its calls, shares the lookup
+    /// of their offsets. [`Start::End`] is then the end at some time during the loop. For several topics, use
+    /// [`Consumer::assign_many`].
+    ///
     /// # Errors
     /// `NotFound` for an unknown topic or partition; errors of looking up the offset.
     pub async fn assign(&mut self, topic: &str, partition: i32, start: Start) -> Result<i64, Error> {
-        self.begin(topic, partition, start, None).await
+        self.begin(Assignment::new(topic, partition, start)).await
     }
 
     /// Like [`Consumer::assign`], but stops before the offset `stop`. When every assigned partition has reached its stop,
@@ -307,18 +313,35 @@ impl Consumer {
         start: Start,
         stop: i64,
     ) -> Result<i64, Error> {
-        self.begin(topic, partition, start, Some(stop)).await
+        self.begin(Assignment::new(topic, partition, start).until(stop)).await
     }
 
-    async fn begin(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        start: Start,
-        stop: Option<i64>,
-    ) -> Result<i64, Error> {
-        let offset = self.handle.assign(topic, partition, start, stop).await?;
-        self.forget(topic, partition);
+    /// Like [`Consumer::assign`], for any number of partitions and topics, whose lookups share their round trips. Returns the
+    /// first offsets, in the order of the assignments.
+    ///
+    /// ```no_run
+    /// # use caudal_client::{Assignment, Start};
+    /// # async fn run(mut consumer: caudal_client::Consumer) -> Result<(), caudal_client::Error> {
+    /// let orders = Assignment::new("orders", 0, Start::Start);
+    /// let refunds = Assignment::new("refunds", 3, Start::Offset(42)).until(100);
+    /// consumer.assign_many(&[orders, refunds]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`Consumer::assign`]. After an error, none of the assignments has taken effect.
+    pub async fn assign_many(&mut self, assignments: &[Assignment<'_>]) -> Result<Vec<i64>, Error> {
+        let offsets = self.handle.assign_many(assignments).await?;
+        for assignment in assignments {
+            self.forget(assignment.topic, assignment.partition);
+        }
+        Ok(offsets)
+    }
+
+    async fn begin(&mut self, assignment: Assignment<'_>) -> Result<i64, Error> {
+        let offset = self.handle.assign(assignment).await?;
+        self.forget(assignment.topic, assignment.partition);
         Ok(offset)
     }
 

@@ -97,6 +97,7 @@ mod batcher;
 mod client;
 mod clock;
 mod commits;
+mod concurrency;
 pub mod config;
 mod connection;
 mod consumer;
@@ -138,7 +139,9 @@ pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
 pub use config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig};
-pub use consumer::{Consumer, ConsumerBuilder, ConsumerEvent, Isolation, RecordBatch, Records, Start, Tail};
+pub use consumer::{
+    Assignment, Consumer, ConsumerBuilder, ConsumerEvent, Isolation, RecordBatch, Records, Start, Tail,
+};
 pub use control::Control;
 pub use delivery::{BatchReceipt, Deliveries, Delivery, Receipt, Replica, SendAllError};
 pub use error::{Error, ErrorKind};

@@ -137,13 +137,26 @@ impl Metadata {
                 return Err(error);
             }
         };
+        Ok(self.insert(name, fresh))
+    }
+
+    /// Adds what another lookup has found.
+    pub(crate) fn adopt(&mut self, other: &Metadata) {
+        self.updated = self.updated.or(other.updated);
+        self.addresses.clone_from(&other.addresses);
+        for (name, topic) in &other.topics {
+            self.insert(name, Topic::clone(topic));
+        }
+    }
+
+    fn insert(&mut self, name: &Arc<str>, fresh: Topic) -> Arc<Topic> {
         let topic = match self.topics.get(name) {
             Some(old) if old.id == fresh.id => Arc::new(merge(old, fresh)),
             _ => Arc::new(fresh),
         };
         self.news |= self.topics.get(name).is_none_or(|old| old.partitions != topic.partitions);
         self.topics.insert(name.clone(), topic.clone());
-        Ok(topic)
+        topic
     }
 
     /// Adds the leader from a *not leader* refusal. Returns whether the leader is known now, from this refusal or from a newer

@@ -9,7 +9,8 @@ use wire::list_offsets_item::At;
 
 use crate::client::Client;
 use crate::clock;
-use crate::config::METADATA_PATIENCE;
+use crate::concurrency::concurrently;
+use crate::config::{METADATA_PATIENCE, TOPICS_PER_REQUEST};
 use crate::consumer::{Isolation, Start};
 use crate::error::{Error, ErrorKind};
 use crate::metadata::{Metadata, Topic};
@@ -30,19 +31,42 @@ pub(crate) async fn topic_metadata(client: &Client, topic: &str) -> Result<Arc<T
 /// A topic with the addresses of its leaders.
 pub(crate) struct Leaders {
     pub(crate) topic: Arc<Topic>,
-    metadata: Metadata,
+    /// The whole response, which may have other topics too.
+    pub(crate) metadata: Arc<Metadata>,
+}
+
+impl Leaders {
+    pub(crate) fn address(&self, partition: i32) -> Option<Arc<str>> {
+        Some(self.metadata.leader(&self.topic, partition)?.address)
+    }
 }
 
 /// The leaders of one topic, requested now.
 pub(crate) async fn leaders(client: &Client, topic: &str) -> Result<Leaders, Error> {
-    let mut metadata = Metadata::default();
-    let response = client.get_metadata(vec![by_name(topic)]).await?;
-    let mut answers = metadata.update(clock::now(), response);
-    match answers.pop() {
-        Some((_, Err(error))) => Err(error),
-        Some((_, Ok(topic))) => Ok(Leaders { topic, metadata }),
-        None => Err(malformed("no metadata for a requested topic")),
+    each_leaders(client, &[topic]).await?.remove(0)
+}
+
+/// The leaders of each topic, requested now.
+pub(crate) async fn each_leaders(
+    client: &Client,
+    topics: &[&str],
+) -> Result<Vec<Result<Leaders, Error>>, Error> {
+    let mut found = Vec::with_capacity(topics.len());
+    for names in topics.chunks(TOPICS_PER_REQUEST) {
+        let references = names.iter().map(|name| by_name(name)).collect();
+        let response = client.get_metadata(references).await?;
+        if response.topics.len() != names.len() {
+            return Err(malformed("no metadata for a requested topic"));
+        }
+
+        let mut metadata = Metadata::default();
+        let results = metadata.update(clock::now(), response);
+        let metadata = Arc::new(metadata);
+        for (_, topic) in results {
+            found.push(topic.map(|topic| Leaders { topic, metadata: metadata.clone() }));
+        }
     }
+    Ok(found)
 }
 
 /// Looks up offsets of partitions of one topic.
@@ -222,9 +246,12 @@ async fn ask_leaders(
         true
     });
     let mut failed = BTreeMap::new();
-    for (address, items) in by_leader {
+    let requests = by_leader.into_iter().map(|(address, items)| async move {
         let partitions: Vec<i32> = items.iter().filter_map(|item| item.partition).collect();
-        match ask(client, known, &address, items).await {
+        (partitions, ask(client, known, &address, items).await)
+    });
+    for (partitions, response) in concurrently(requests).await {
+        match response {
             Ok(results) => {
                 for mut result in results {
                     let partition = result.partition;

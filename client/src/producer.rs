@@ -212,6 +212,9 @@ impl Producer {
         while let rest @ [next, ..] = &records[accepted.len()..] {
             tokio::task::consume_budget().await;
             if !self.shared.try_send_some(rest, &mut accepted) {
+                if self.shared.lacks(next.topic) {
+                    self.shared.prefetch_metadata(rest.iter().map(|record| record.topic));
+                }
                 match self.send(*next).await {
                     Ok(delivery) => accepted.push_sent(&delivery),
                     Err(error) => return Err(SendAllError { error, accepted }),
@@ -219,6 +222,12 @@ impl Producer {
             }
         }
         Ok(accepted)
+    }
+
+    /// Starts to look up these topics together, and does not wait. Otherwise [`Producer::send`] spends a round trip on the first
+    /// record of each topic. A topic that does not exist is an error of `send`, not of this call.
+    pub fn prefetch_metadata(&self, topics: &[&str]) {
+        self.shared.prefetch_metadata(topics.iter().copied());
     }
 
     /// Accepts a record if that is possible without waiting: no memory allocation, and one short lock.

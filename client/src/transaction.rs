@@ -175,6 +175,12 @@ impl TransactionalProducer {
         self.settle(sent)
     }
 
+    /// Looks up these topics together. Otherwise [`TransactionalProducer::send`] spends a round trip on the first record of each
+    /// topic. A topic that does not exist is an error of `send`, not of this call.
+    pub async fn prefetch_metadata(&mut self, topics: &[&str]) {
+        self.batches.prefetch_metadata(topics).await;
+    }
+
     /// Adds a record that is delivered at this time if the transaction commits; see
     /// [`Producer::deliver_at`](crate::Producer::deliver_at).
     ///

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 pub(crate) use rights::{Rights, command, effect, written};
 
 use crate::cluster::outdated::confirm_revocation;
+use crate::concurrency::concurrently;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -171,8 +172,9 @@ async fn explain(context: &Context, wanted: Vec<Rule>) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let mut table = Table::new(&["operation", "resource", "name", "result", "reason"]);
     let (mut checks, mut allowed) = (Vec::new(), true);
-    for wanted in &wanted {
-        let found = admin.explain_access(wanted).await?;
+    let explanations = concurrently(wanted.iter().map(|wanted| admin.explain_access(wanted))).await;
+    for (wanted, found) in wanted.iter().zip(explanations) {
+        let found = found?;
         let why = match &found.rule {
             _ if found.admin => "the user is an admin".to_owned(),
             Some(rule) => format!("the rule `{}`", command(rule)),

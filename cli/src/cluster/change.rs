@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::topic_partition::{TopicPartition, numbers};
 use crate::cluster::outdated::warn_of_outdated_nodes;
+use crate::concurrency::concurrently;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -193,8 +194,9 @@ pub(super) async fn run_balance(context: &Context, args: BalanceArgs) -> Result<
         &admin.partition_states(PartitionScope::UserTopics).await?,
     );
     let mut tally = Tally::default();
-    for transfer in wanted.iter().filter(|_| !args.dry_run) {
-        let answer = admin.transfer_leader(&transfer.topic, transfer.partition, transfer.to).await;
+    let executed = wanted.iter().filter(|_| !args.dry_run);
+    for answer in concurrently(executed.map(|it| admin.transfer_leader(&it.topic, it.partition, it.to))).await
+    {
         // Failures are listed on stderr at the end.
         let _told = tally.take(answer);
     }

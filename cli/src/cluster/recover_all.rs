@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::recover::{Args, Document, document, facts_of};
 use super::recovery_wait::{self, Epochs};
 use super::topic_partition::TopicPartition;
+use crate::concurrency::concurrently;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -78,7 +79,7 @@ async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
         |id: i32| lost.contains(&id) || nodes.iter().all(|node| node.node_id != id || node.removing);
     let mut planned = Vec::new();
     // The list shows the last known leader, even if it is gone, so the controller is asked about every partition.
-    let states = admin.partition_states(PartitionScope::All).await?;
+    let mut states = admin.partition_states(PartitionScope::All).await?;
 
     // A broker that has been removed may still be listed with its replicas.
     let holders = states.iter().flat_map(|state| &state.replicas).map(|replica| replica.node_id);
@@ -89,17 +90,20 @@ async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
         )));
     }
 
-    for state in states.into_iter().filter(|state| state.topic != CONTROL_TOPIC) {
+    states.retain(|state| {
         // A single broker's list is exact, and its controller hears nothing from healthy partitions.
         let is_healthy = state.leader_node.is_some() && state.closed.is_empty();
-        if nodes.len() == 1 && state.replicas.len() == 1 && is_healthy {
-            continue;
-        }
-        let recovery =
-            match admin.recover_partition(&state.topic, state.partition, RunMode::ValidateOnly).await {
-                Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
-                recovery => recovery?,
-            };
+        state.topic != CONTROL_TOPIC && !(nodes.len() == 1 && state.replicas.len() == 1 && is_healthy)
+    });
+    let previews =
+        states.iter().map(|it| admin.recover_partition(&it.topic, it.partition, RunMode::ValidateOnly));
+    let previews = concurrently(previews).await;
+
+    for (state, preview) in states.into_iter().zip(previews) {
+        let recovery = match preview {
+            Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
+            recovery => recovery?,
+        };
         let replicas = recovery.replicas.iter();
         let mut silent = replicas
             .filter(|replica| replica.condition == ReplicaCondition::Silent)

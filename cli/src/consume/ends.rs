@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_client::{Admin, ErrorKind};
 
 use super::held::Held;
+use crate::concurrency::concurrently;
 use crate::failure::Failure;
 
 /// Where to stop.
@@ -23,10 +24,16 @@ impl Ends {
         topics: &[String],
         held: &mut Held<'_>,
     ) -> Result<Ends, Failure> {
+        let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+        let transactions = &*held;
+        let lookups = admin.partitions_of(&names).await?.into_iter().map(|(topic, partitions)| async move {
+            transactions.end_offsets(admin, &topic, &partitions?, true).await
+        });
+        let found = concurrently(lookups).await;
+
         let mut ends = BTreeMap::new();
-        for topic in topics {
-            let partitions = admin.partitions(topic).await?;
-            let (answers, held_partitions) = held.end_offsets(admin, topic, &partitions, true).await?;
+        for (topic, found) in topics.iter().zip(found) {
+            let (answers, held_partitions) = found?;
             held.omit(topic, &held_partitions);
             for (partition, answer) in answers {
                 let answer =
@@ -57,10 +64,11 @@ impl Ends {
                 open.remove(&key);
             }
         }
-        let topics: BTreeSet<String> = open.keys().map(|(topic, _)| topic.clone()).collect();
-        for topic in topics {
+        let topics: BTreeSet<&str> = open.keys().map(|(topic, _)| topic.as_str()).collect();
+        let found = admin.partitions_of(&Vec::from_iter(topics)).await.unwrap_or_default();
+        for (topic, partitions) in found {
             // A deleted topic has nothing left to handle.
-            if admin.partitions(&topic).await.is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+            if partitions.is_err_and(|error| error.kind() == ErrorKind::NotFound) {
                 open.retain(|(of, _), _| *of != topic);
             }
         }

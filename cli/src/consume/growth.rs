@@ -18,10 +18,12 @@ pub(super) fn watch(admin: Admin, mut known: BTreeMap<String, usize>) -> mpsc::R
     tokio::spawn(async move {
         while !known.is_empty() {
             tokio::time::sleep(LOOK_EVERY).await;
-            for (topic, count) in &mut known {
-                // An error of the topic also reaches its reader, which reports it.
-                let Ok(partitions) = admin.partitions(topic).await else { continue };
-                for partition in partitions.into_iter().skip(*count) {
+
+            // An error also reaches the topic's reader, which reports it.
+            let names: Vec<&str> = known.keys().map(String::as_str).collect();
+            let found = admin.partitions_of(&names).await.unwrap_or_default();
+            for ((topic, partitions), count) in found.into_iter().zip(known.values_mut()) {
+                for partition in partitions.unwrap_or_default().into_iter().skip(*count) {
                     if tell.send((topic.clone(), partition)).await.is_err() {
                         return;
                     }

@@ -95,9 +95,10 @@ async fn join(
     let subscription = if args.regex {
         matching(&args.topics)
     } else {
-        for topic in &args.topics {
+        let names: Vec<&str> = args.topics.iter().map(String::as_str).collect();
+        for (_, partitions) in admin.partitions_of(&names).await? {
             // Otherwise a mistyped name would make the group wait for a topic that does not exist.
-            admin.partitions(topic).await?;
+            partitions?;
         }
         if args.exit_at_end {
             ends = Some(Ends::of(&admin, &name, &args.topics, held).await?);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Client, Consumer, Start};
+use caudal_client::{Assignment, Client, Consumer, Start};
 use tokio::sync::mpsc;
 
 use super::damage::Damage;
@@ -10,6 +10,7 @@ use super::held::Held;
 use super::output::Output;
 use super::{Args, growth, plan};
 use crate::clock;
+use crate::concurrency::concurrently;
 use crate::context::{Context, tell};
 use crate::failure::Failure;
 
@@ -49,32 +50,41 @@ async fn assign(
         );
     }
 
-    let mut assigned = BTreeMap::new();
-    let mut topics: Vec<&String> = args.topics.iter().collect();
-    topics.sort();
-    topics.dedup();
-    for topic in topics {
-        let mut partitions = admin.partitions(topic).await?;
+    let mut names: Vec<&str> = args.topics.iter().map(String::as_str).collect();
+    names.sort_unstable();
+    names.dedup();
+    let mut topics = Vec::new();
+    for (topic, partitions) in admin.partitions_of(&names).await? {
+        let mut partitions = partitions?;
         if !args.partitions.is_empty() {
             // A partition that does not exist is refused by name below.
             partitions.clone_from(&args.partitions);
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let courses =
-            plan::courses(&admin, topic, &partitions, args.offset, args.exit_at_end, held, now_ms).await?;
+        topics.push((topic, partitions));
+    }
+
+    let plans = topics.iter().map(|(topic, partitions)| {
+        plan::courses(&admin, topic, partitions, args.offset, args.exit_at_end, held, now_ms)
+    });
+    let plans = concurrently(plans).await;
+    let mut assignments = Vec::new();
+    for ((topic, _), plan) in topics.iter().zip(plans) {
+        let (courses, cut_short) = plan?;
+        held.omit(topic, &cut_short);
         for course in courses {
-            let partition = course.partition;
-            let first = match course.stop {
-                Some(stop) => consumer.assign_until(topic, partition, course.start, stop).await?,
-                None => consumer.assign(topic, partition, course.start).await?,
-            };
-            let stop = course.stop.map_or("onwards".to_owned(), |stop| format!("to {stop} (exclusive)"));
-            context.detail(&format!("{topic}:{partition} from offset {first} {stop}"));
-            *assigned.entry(topic.clone()).or_default() += 1;
+            let assignment = Assignment::new(topic, course.partition, course.start);
+            assignments.push(course.stop.map_or(assignment, |stop| assignment.until(stop)));
         }
     }
-    Ok(assigned)
+
+    let firsts = consumer.assign_many(&assignments).await?;
+    for (Assignment { topic, partition, stop, .. }, first) in assignments.into_iter().zip(firsts) {
+        let stop = stop.map_or("onwards".to_owned(), |stop| format!("to {stop} (exclusive)"));
+        context.detail(&format!("{topic}:{partition} from offset {first} {stop}"));
+    }
+    Ok(topics.into_iter().map(|(topic, partitions)| (topic, partitions.len())).collect())
 }
 
 async fn read(

@@ -19,7 +19,8 @@ pub(super) struct Course {
     pub(super) stop: Option<i64>,
 }
 
-/// Computes this for the partitions of one topic. `now_ms` is when the command began.
+/// Computes this for the partitions of one topic. `now_ms` is when the command began. Also returns the partitions whose
+/// read an open transaction ends early.
 ///
 /// # Errors
 /// Errors of looking up offsets; or a start after the end at which reading stops, because the command would print nothing and
@@ -30,9 +31,9 @@ pub(super) async fn courses(
     partitions: &[i32],
     range: OffsetRange,
     exit_at_end: bool,
-    held: &mut Held<'_>,
+    held: &Held<'_>,
     now_ms: i64,
-) -> Result<Vec<Course>, Failure> {
+) -> Result<(Vec<Course>, Vec<i32>), Failure> {
     let look_up = async |spec| offsets(topic, admin.list_offsets(topic, partitions, spec).await?);
     let needs_end = exit_at_end || range.to.is_some() || matches!(range.from, Begin::BeforeEnd(_));
     let needs_start = matches!(range.from, Begin::BeforeEnd(_) | Begin::AfterStart(_));
@@ -66,7 +67,6 @@ pub(super) async fn courses(
         (_, cut_short) if !cut_short.is_empty() => look_up_marks(true).await?,
         found => found,
     };
-    held.omit(topic, &cut_short);
 
     let mut last_records = BTreeMap::new();
     if let Begin::BeforeEnd(count) = range.from {
@@ -93,7 +93,7 @@ pub(super) async fn courses(
         }
         courses.push(course);
     }
-    Ok(courses)
+    Ok((courses, cut_short))
 }
 
 /// The offsets that were looked up for one partition; only those that are needed.

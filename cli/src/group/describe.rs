@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::partition::{PartitionDocument, partition_table, without_commit};
 use super::{member, words};
+use crate::concurrency::concurrently;
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure, one_line};
@@ -64,8 +65,9 @@ struct Found {
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let (mut tally, mut groups) = (Tally::default(), Vec::new());
-    for name in args.names {
-        groups.push(match tally.take(admin.describe_group(&name).await) {
+    let descriptions = concurrently(args.names.iter().map(|name| admin.describe_group(name))).await;
+    for (name, description) in args.names.into_iter().zip(descriptions) {
+        groups.push(match tally.take(description) {
             Ok(group) => GroupDocument::Found(Box::new(found(group))),
             Err(error) => GroupDocument::Failed { name, error },
         });

@@ -122,7 +122,10 @@ impl Load {
         let sent = Arc::new(AtomicU64::new(0));
         let _progress = Progress::start(context, "producing", sent.clone());
         while let Some(group) = groups.recv().await {
-            for mut input in group.map_err(|error| Failure::refused(error.to_string()))? {
+            let group = group.map_err(|error| Failure::refused(error.to_string()))?;
+            self.producer.prefetch_metadata(&defaults::topics(&group)).await;
+
+            for mut input in group {
                 defaults.complete(&mut input);
                 if let Err(error) =
                     self.producer.send(defaults.record(&input, &defaults::headers(&input))).await

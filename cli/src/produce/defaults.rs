@@ -72,6 +72,11 @@ pub(super) fn headers(input: &Input) -> Vec<NewHeader<'_>> {
     input.headers.iter().map(|(key, value)| NewHeader { key, value: value.as_deref() }).collect()
 }
 
+/// The topics that the records name themselves, with repetitions.
+pub(super) fn topics(inputs: &[Input]) -> Vec<&str> {
+    inputs.iter().filter_map(|input| input.topic.as_deref()).collect()
+}
+
 /// The bytes of the key and the value.
 pub(super) fn size(input: &Input) -> u64 {
     (input.key.as_ref().map_or(0, Vec::len) + input.value.as_ref().map_or(0, Vec::len)) as u64

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use caudal_client::{Acks, Client, Producer};
 use serde::Serialize;
 
-use super::defaults::Defaults;
+use super::defaults::{self, Defaults};
 use super::encode::Encoder;
 use super::export::{Export, print_summary};
 use super::flight::Flight;
@@ -200,6 +200,7 @@ async fn pump(
                 None => break Ended::AtEnd,
                 Some(Err(error)) => break Ended::Misread(error),
                 Some(Ok(records)) => {
+                    producer.prefetch_metadata(&defaults::topics(&records));
                     for record in records {
                         flight.send(record).await;
                         if export_failed(flight) {

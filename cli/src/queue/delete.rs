@@ -1,8 +1,10 @@
 //! `caudal queue delete`.
 
 use caudal_client::administration::queues::QueueReport;
+use caudal_client::{Admin, Error};
 use serde::Serialize;
 
+use crate::concurrency::concurrently;
 use crate::confirm::confirm_unchanged;
 use crate::context::{Context, tell};
 use crate::failure::Failure;
@@ -46,10 +48,9 @@ struct Deleted {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let mut plan = Vec::new();
-    for name in &args.names {
-        plan.push((name.as_str(), admin.delete_queue_with_report(name, true).await));
-    }
+    let validate = |name| admin.delete_queue_with_report(name, true);
+    let previews = concurrently(args.names.iter().map(String::as_str).map(validate)).await;
+    let plan: Vec<_> = args.names.iter().map(String::as_str).zip(previews).collect();
     let names: Vec<&str> = plan.iter().filter(|(_, result)| result.is_ok()).map(|(name, _)| *name).collect();
     for report in plan.iter().filter_map(|(_, result)| result.as_ref().ok()) {
         preview(context, report);
@@ -57,24 +58,22 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if !args.dry_run && !args.yes && !names.is_empty() {
         let shown = plan.iter().filter_map(|(_, result)| result.as_ref().ok()).map(version).collect();
         let current = async {
-            let mut versions = Vec::new();
-            for name in &names {
-                versions.push(version(&admin.delete_queue_with_report(name, true).await?));
-            }
-            Ok(versions)
+            let reports = concurrently(names.iter().copied().map(validate)).await;
+            reports.into_iter().map(|report| Ok(version(&report?))).collect()
         };
         confirm_unchanged::<Vec<_>>(&format!("delete queue {}", names.join(", ")), shown, current).await?;
     }
-    let (mut tally, mut queues) = (Tally::default(), Vec::new());
-    for (name, mut result) in plan {
-        if result.is_ok() && !args.dry_run {
-            let shown = result.map(|report| report.warnings).unwrap_or_default();
-            result = admin.delete_queue_with_report(name, false).await;
-            for warning in result.iter().flat_map(|report| &report.warnings).filter(|it| !shown.contains(it))
-            {
-                tell(&format!("warning: {warning}"));
+    let deletions = plan.into_iter().map(|(name, preview)| {
+        let admin = &admin;
+        async move {
+            match preview {
+                Ok(preview) if !args.dry_run => (name, delete(admin, name, &preview).await),
+                preview => (name, preview),
             }
         }
+    });
+    let (mut tally, mut queues) = (Tally::default(), Vec::new());
+    for (name, result) in concurrently(deletions).await {
         let name = name.to_owned();
         queues.push(match tally.take(result) {
             Ok(QueueReport { deleted_topics, warnings, .. }) => {
@@ -96,6 +95,15 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         context.print_table(&table)?;
     }
     tally.finish("queues", "deleted")
+}
+
+/// Prints the warnings that the preview did not have.
+async fn delete(admin: &Admin, name: &str, preview: &QueueReport) -> Result<QueueReport, Error> {
+    let report = admin.delete_queue_with_report(name, false).await?;
+    for warning in report.warnings.iter().filter(|warning| !preview.warnings.contains(warning)) {
+        tell(&format!("warning: {warning}"));
+    }
+    Ok(report)
 }
 
 /// Changes if the queue is altered or created again, but not with its progress.

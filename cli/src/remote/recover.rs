@@ -9,6 +9,7 @@ use caudal_client::{Admin, Error, Reason};
 
 use super::recovery_report::{Partition, Report, Topic};
 use super::schemas;
+use crate::concurrency::concurrently;
 use crate::confirm::confirm_async;
 use crate::context::{Context, tell};
 use crate::counted::counted;
@@ -188,12 +189,16 @@ fn select<'a>(store: &'a RemoteTopics, args: &Args) -> Result<Vec<&'a RemoteTopi
 /// After a takeover, this waits until every partition has adopted its objects and has a leader.
 async fn describe(admin: &Admin, id: &str, topic: RecoveredTopic, args: &Args) -> Result<Topic, Error> {
     let mut partitions = Vec::new();
-    for partition in 0..topic.partitions {
-        if !args.dry_run {
-            let offsets = admin.remote_offsets(&topic.name, partition).await?;
+    if !args.dry_run {
+        let lookups = (0..topic.partitions).map(|partition| admin.remote_offsets(&topic.name, partition));
+        for (partition, offsets) in (0..).zip(concurrently(lookups).await) {
+            let offsets = offsets?;
             let (log_start, end_offset) = (offsets.start, offsets.recovered_end.max(offsets.start));
             partitions.push(Partition { partition, log_start, end_offset, preview: None });
-        } else if args.verify || !topic.existed {
+        }
+    } else if args.verify || !topic.existed {
+        // One at a time, because each lists or downloads the partition's objects.
+        for partition in 0..topic.partitions {
             let depth = if args.verify { PreviewDepth::Objects } else { PreviewDepth::Offsets };
             let preview = admin.preview_remote_partition(id, partition, &configs(args), depth).await?;
             partitions.push(Partition::previewed(partition, preview));

@@ -17,6 +17,7 @@ use self::report::{Item, Kind, StepErrors};
 use super::file::{Errors, TopicFile};
 use super::guard::{self, Warnings};
 use crate::cluster::outdated::{confirm_revocation, warn_of_outdated_nodes};
+use crate::concurrency::{CONCURRENT_REQUESTS_MAX, concurrently};
 use crate::context::{Context, print};
 use crate::failure::Failure;
 
@@ -183,24 +184,26 @@ impl<'a> Plan<'a> {
     }
 
     /// Queues need their topics, and the ACLs come last because they can revoke the caller's own permissions. An error stops
-    /// all later queues and the ACLs, which then fail with it.
+    /// the queues that have not begun and the ACLs, which then fail with it.
     async fn execute(&self, admin: &Admin) -> StepErrors {
         let failed = execute::run(admin, &self.topics).await;
         let mut errors: StepErrors =
             failed.into_iter().map(|(name, error)| ((Kind::Topic, name), error)).collect();
         self.forget_done_by_others(admin, &mut errors).await;
 
-        for plan in &self.queues {
-            let item = plan.item();
-            if !item.differs() {
+        let differing: Vec<_> = self.queues.iter().filter(|plan| plan.item().differs()).collect();
+        let independent = differing.chunk_by(|one, next| !one.is_ordered() && !next.is_ordered());
+        for plans in independent.flat_map(|plans| plans.chunks(CONCURRENT_REQUESTS_MAX)) {
+            if let Some(error) = errors.values().next().cloned() {
+                errors.extend(plans.iter().map(|plan| (plan.item().id(), error.clone())));
                 continue;
             }
-            if let Some(error) = errors.values().next().cloned() {
-                errors.insert(item.id(), error);
-            } else if let Err(error) = plan.execute(admin).await {
-                errors.insert(item.id(), error);
-                self.forget_done_by_others(admin, &mut errors).await;
+
+            let results = concurrently(plans.iter().map(|plan| plan.execute(admin))).await;
+            for (plan, result) in plans.iter().zip(results) {
+                errors.extend(result.err().map(|error| (plan.item().id(), error)));
             }
+            self.forget_done_by_others(admin, &mut errors).await;
         }
 
         let error = match errors.values().next() {

@@ -14,6 +14,7 @@ use super::borrowed;
 use super::readers::{self, ReaderDocument, Readers};
 use super::storage::{self, RemoteDocument};
 use crate::cluster::health::{if_led, warn_of_leaderless};
+use crate::concurrency::concurrently;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -138,14 +139,20 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if let Some(problem) = readers.problem() {
         context.note(&format!("warning: {problem}"));
     }
+    let lookups = answers.iter().map(|(name, answer)| async {
+        match answer.as_ref() {
+            Ok(topic) => Ok((storage::load(&admin, topic).await?, in_sync(&admin, name).await?)),
+            Err(_) => Ok::<_, Failure>(Default::default()),
+        }
+    });
+    let details = concurrently(lookups).await;
+
     let mut tally = Tally::default();
     let mut topics = Vec::new();
-    for (name, answer) in answers {
+    for ((name, answer), details) in answers.into_iter().zip(details) {
+        let (remote, in_sync) = details?;
         topics.push(match tally.take(answer) {
-            Ok(topic) => {
-                let remote = storage::load(&admin, &topic).await?;
-                found(topic, remote, in_sync(&admin, &name).await?, &problems, &readers)
-            }
+            Ok(topic) => found(topic, remote, in_sync, &problems, &readers),
             Err(error) => TopicDocument::Failed { name, error },
         });
     }

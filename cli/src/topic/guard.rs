@@ -7,15 +7,15 @@ use caudal_client::administration::topics::{ConfigChange, TopicDescription, Topi
 use caudal_display::topic_change::{
     AgeSearch, Contents, Loss, PartitionContents, SettingsChange, exceeds_estimate, moved_keys,
 };
-use futures_util::{StreamExt, stream};
 
 use super::readers::Readers;
 use crate::clock;
+use crate::concurrency::concurrently;
 use crate::confirm::{confirm, has_terminal, outdated};
 use crate::context::tell;
 use crate::failure::Failure;
 
-/// Topics for which requests are in flight at the same time.
+/// Topics that get partitions at the same time. Each request waits for its new leaders, which must fit in the timeout.
 pub(super) const CONCURRENT_TOPICS: usize = 32;
 
 /// A valid change of one topic.
@@ -167,8 +167,7 @@ pub(super) async fn judge(admin: &Admin, planned: &[Planned<'_>]) -> Warnings {
 }
 
 async fn judge_topics(admin: &Admin, planned: &[Planned<'_>]) -> Vec<(Option<Loss>, Option<String>)> {
-    let judgements: Vec<_> = planned.iter().map(|planned| judge_topic(admin, planned)).collect();
-    stream::iter(judgements).buffered(CONCURRENT_TOPICS).collect().await
+    concurrently(planned.iter().map(|planned| judge_topic(admin, planned))).await
 }
 
 /// The records that one topic loses, and the warning that its keys move.

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use caudal_client::administration::queues::{QueueDescription, QueueTopic};
 use caudal_client::{Admin, Error, ErrorKind};
+use futures_util::StreamExt;
 use serde::Serialize;
 use tokio::time::timeout;
 
+use crate::concurrency::{concurrently, responses};
 use crate::counted::counted;
 use crate::table::Table;
 
@@ -57,6 +59,13 @@ pub(super) struct Readers {
     error: Option<String>,
 }
 
+/// By partition. Empty if the lookup fails.
+async fn log_starts(admin: &Admin, topic: &str) -> BTreeMap<i32, i64> {
+    let size = admin.topic_size(topic).await;
+    let stored = size.iter().flat_map(|size| &size.partitions);
+    stored.map(|partition| (partition.partition, partition.log_start)).collect()
+}
+
 impl Readers {
     pub(super) async fn find(admin: &Admin, topics: &[&str]) -> Readers {
         let mut groups = Readers::default();
@@ -97,6 +106,7 @@ impl Readers {
         let list = admin.list_queues(false).await?;
         let topics: BTreeSet<&str> = topics.iter().copied().collect();
 
+        let mut reading = Vec::new();
         for queue in list.queues.iter().map(|listed| &listed.queue) {
             if let Some(topic) = queue.dead_letter_topic() {
                 self.dead_letter_writers.entry(topic.to_owned()).or_default().push(queue.name.clone());
@@ -106,27 +116,31 @@ impl Readers {
             }
             let mut sources = queue.topics.clone();
             sources.retain(|source| !source.deleted && topics.contains(source.topic.as_str()));
-            if sources.is_empty() {
-                continue;
+            if !sources.is_empty() {
+                reading.push((&queue.name, sources));
             }
+        }
 
-            let described = match admin.describe_queue(&queue.name).await {
+        let read: BTreeSet<&String> =
+            reading.iter().flat_map(|(_, sources)| sources).map(|source| &source.topic).collect();
+        let starts = concurrently(read.iter().map(|topic| log_starts(admin, topic))).await;
+        let starts: BTreeMap<_, _> = read.into_iter().zip(starts).collect();
+
+        // Each queue is added when its description arrives, so that a timeout keeps it.
+        let mut descriptions = responses(reading.iter().map(|(name, _)| admin.describe_queue(name)));
+        for (_, sources) in &reading {
+            let described = match descriptions.next().await.expect("invariant: each queue has a response") {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 described => described?,
             };
             for source in sources {
-                self.add_queue(admin, &described, &source).await;
+                self.add_queue(&described, source, &starts[&source.topic]);
             }
         }
         list.errors.into_iter().next().map_or(Ok(()), Err)
     }
 
-    async fn add_queue(&mut self, admin: &Admin, queue: &QueueDescription, source: &QueueTopic) {
-        let size = admin.topic_size(&source.topic).await;
-        let stored = size.iter().flat_map(|size| &size.partitions);
-        let log_starts: BTreeMap<i32, i64> =
-            stored.map(|partition| (partition.partition, partition.log_start)).collect();
-
+    fn add_queue(&mut self, queue: &QueueDescription, source: &QueueTopic, log_starts: &BTreeMap<i32, i64>) {
         let progress = self.reader(&source.topic, Kind::Queue, &queue.queue.name);
         for partition in queue.partitions.iter().filter(|partition| partition.topic_id == source.topic_id) {
             // A queue counts deleted records until it tries to deliver them.

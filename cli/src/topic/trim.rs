@@ -6,13 +6,13 @@ use std::time::Duration;
 use caudal_client::administration::topics::{EachPartition, ListedOffset, TrimBefore, TrimmedPartition};
 use caudal_client::{Admin, Isolation, Reason};
 use caudal_display::topic_change::future_trim;
-use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use tokio::time::timeout;
 
 use super::guard::{self, Warnings};
 use super::readers::Readers;
 use crate::clock;
+use crate::concurrency::concurrently;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
@@ -25,9 +25,6 @@ const EXAMPLES: &str = "Examples:
   caudal topic trim flights --before-time -7d --dry-run
   caudal topic trim flights --before-time 2026-11-01T00:00:00Z --yes
   caudal topic trim flights --all";
-
-/// Partitions that are trimmed at the same time after a confirmation.
-const CONCURRENT_PARTITIONS: usize = 64;
 
 /// A warning must not hold up the command.
 const LOOKUP_PATIENCE: Duration = Duration::from_secs(5);
@@ -187,7 +184,7 @@ async fn trim_as_planned(
             response.unwrap_or_else(|error| vec![(partition, Err(error))])
         });
     }
-    stream::iter(requests).buffered(CONCURRENT_PARTITIONS).concat().await
+    concurrently(requests).await.concat()
 }
 
 /// Fails with one error if the topic's cleanup policy made every partition reject the trim.

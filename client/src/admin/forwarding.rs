@@ -8,7 +8,8 @@ use caudal_proto::v1::Reason;
 use caudal_proto::{methods, v1 as wire};
 
 use super::queue_state::{DEAD_LETTER_TOPIC, Queue, QueueForwarding, QueueReport, QueueTopic};
-use super::{Admin, QueueBuilder, one};
+use super::{Admin, QueueBuilder};
+use crate::concurrency::concurrently;
 use crate::consumer::Isolation;
 use crate::error::{Error, ErrorKind};
 use crate::topic::{CreateOptions, NewTopic, TopicId};
@@ -40,11 +41,13 @@ impl Admin {
         }
         let name = &queue.name;
         let mark = BTreeMap::from([(delay::annotation(name), "true".to_owned())]);
-        for QueueTopic { topic, deleted, .. } in &queue.topics {
-            if *deleted || *topic == waiting_topic(name) {
-                continue;
-            }
-            self.annotate_topic(topic, &mark).await.map_err(|error| {
+        let mut inputs = queue.topics.clone();
+        inputs.retain(|input| !input.deleted && input.topic != waiting_topic(name));
+
+        let responses = concurrently(inputs.iter().map(|input| self.annotate_topic(&input.topic, &mark)));
+        let responses = responses.await;
+        for (QueueTopic { topic, .. }, response) in inputs.iter().zip(responses) {
+            response.map_err(|error| {
                 error
                     .about(format!("queue {name:?} reads topic {topic:?}, but cannot mark it for producers"))
                     .followed_by(&format!("finish with `caudal queue alter {name} --add-topic {topic}`"))
@@ -85,9 +88,11 @@ impl QueueBuilder {
             return self.send().await;
         }
         let planned = self.check_without_topics().await?;
+        let names: Vec<&str> = needed.iter().map(|topic| topic.name.as_str()).collect();
+        let described = admin.describe_topics(&names).await?;
         let mut missing = Vec::new();
-        for topic in needed {
-            match one(admin.describe_topics(&[&topic.name]).await?) {
+        for (topic, (_, described)) in needed.into_iter().zip(described) {
+            match described {
                 Err(error) if error.kind() == ErrorKind::NotFound => missing.push(topic),
                 described => drop(described?),
             }

@@ -15,7 +15,7 @@ pub use self::discard::Discarded;
 use super::{Admin, RunMode};
 use crate::consumer::Isolation;
 use crate::error::{Error, ErrorKind};
-use crate::offsets::topic_metadata;
+use crate::offsets::{each_leaders, topic_metadata};
 
 /// The result of [`Admin::redrive_queue`] and [`Admin::redrive_dead_letter`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,11 +129,15 @@ impl Admin {
         };
         let metadata = topic_metadata(self.client(), topic).await?;
         let letters = self.select_letters(topic, metadata.count(), letters).await?;
-        let mut sources = Vec::new();
+        let mut names = Vec::new();
         let mut topics = BTreeMap::from([(topic.to_owned(), self.export_from(topic, metadata.id))]);
         for source in queue.topics.iter().filter(|source| !source.deleted) {
-            sources.push(topic_metadata(self.client(), &source.topic).await?);
+            names.push(source.topic.as_str());
             topics.insert(source.topic.clone(), self.export_from(&source.topic, source.topic_id));
+        }
+        let mut sources = Vec::new();
+        for leaders in each_leaders(self.client(), &names).await? {
+            sources.push(leaders?.topic);
         }
 
         // The topic for redrives may exist before the queue reads it. If it cannot be used, the first write says why.

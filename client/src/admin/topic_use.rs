@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 
 use caudal_proto::{methods, v1 as wire};
-use futures_util::future::join_all;
 
 use super::{Admin, GroupDescription, owned};
+use crate::concurrency::concurrently;
 use crate::error::{Error, ErrorKind};
-
-/// Groups that are described at the same time.
-const CONCURRENT_DESCRIPTIONS: usize = 16;
 
 /// The records of a topic, as the leaders of its partitions report them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,18 +83,18 @@ impl Admin {
 
         // A group may read other topics too.
         let wanted: BTreeSet<&str> = topics.iter().copied().collect();
-        for chunk in listed.groups.chunks(CONCURRENT_DESCRIPTIONS) {
-            for described in join_all(chunk.iter().map(|group| self.describe_group(&group.group_id))).await {
-                match described {
-                    Ok(mut group) => {
-                        group.partitions.retain(|partition| wanted.contains(partition.topic.as_str()));
-                        if !group.partitions.is_empty() {
-                            found.groups.push(group);
-                        }
+        let descriptions =
+            concurrently(listed.groups.iter().map(|group| self.describe_group(&group.group_id)));
+        for described in descriptions.await {
+            match described {
+                Ok(mut group) => {
+                    group.partitions.retain(|partition| wanted.contains(partition.topic.as_str()));
+                    if !group.partitions.is_empty() {
+                        found.groups.push(group);
                     }
-                    Err(error) if error.kind() == ErrorKind::NotFound => {}
-                    Err(error) => found.errors.push(error),
                 }
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => found.errors.push(error),
             }
         }
         Ok(found)

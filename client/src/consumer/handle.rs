@@ -3,24 +3,24 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
+use super::assignment::{Assignment, Resolver};
 use super::buffer::{Key, Next, Part, Shared, State};
 use super::claims::{Change, Group};
 use super::decode::RecordBatch;
 use super::{Settings, Start, Tail, member, task};
 use crate::client::Client;
-use crate::clock;
 use crate::commits::Offset;
 use crate::cursor::Cursor;
 use crate::error::{Error, ErrorKind};
 use crate::group::{GroupConfig, NewOffset, Subscription};
-use crate::offsets::{self, Leaders};
+use crate::metadata::Topic;
 
-/// A topic that was looked up serves for further partitions this long.
-const LOOKED_UP_AGE_MAX: Duration = Duration::from_secs(1);
+/// The task takes each preparation during the next request, so few can wait.
+const PREPARATIONS_MAX: usize = 4;
 
 /// The result of a request.
 pub(super) enum Item {
@@ -34,8 +34,7 @@ pub(super) enum Item {
 pub(super) struct Handle {
     client: Client,
     shared: Arc<Shared>,
-    /// The topic of the last request, and when it was looked up: its partitions are often assigned one after the other.
-    last: Option<(Instant, Arc<Leaders>)>,
+    resolver: Resolver,
 }
 
 impl Drop for Handle {
@@ -50,8 +49,11 @@ impl Handle {
     /// Starts the task.
     pub(super) fn start(client: Client, settings: Settings) -> Handle {
         let shared = Shared::new(settings);
-        tokio::spawn(task::run(client.clone(), shared.clone()));
-        Handle { client, shared, last: None }
+        let (prepare, preparations) = mpsc::channel(PREPARATIONS_MAX);
+        tokio::spawn(task::run(client.clone(), shared.clone(), preparations));
+
+        let resolver = Resolver::new(client.clone(), shared.clone(), prepare);
+        Handle { client, shared, resolver }
     }
 
     /// Joins the group, and waits until the coordinator has sent the first assignment.
@@ -164,74 +166,31 @@ impl Handle {
         Err(Error::new(ErrorKind::Invalid, message))
     }
 
-    pub(super) async fn assign(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        start: Start,
-        stop: Option<i64>,
-    ) -> Result<i64, Error> {
+    pub(super) async fn assign(&mut self, assignment: Assignment<'_>) -> Result<i64, Error> {
         self.chooses()?;
-        let leaders = self.leaders(topic, partition).await?;
-        let offset = self.resolve(topic, Some(&leaders), partition, start).await?;
-        let part = Part::new(leaders.topic.id, Cursor::new(offset, stop));
-        self.shared.lock().assign((leaders.topic.name.clone(), partition), part);
+        let (topic, offset) = self.resolver.one(assignment).await?;
+        Ok(self.begin(&assignment, &topic, offset))
+    }
+
+    pub(super) async fn assign_many(&self, assignments: &[Assignment<'_>]) -> Result<Vec<i64>, Error> {
+        self.chooses()?;
+        let resolved = self.resolver.many(assignments).await?;
+
+        let each = assignments.iter().zip(resolved);
+        Ok(each.map(|(assignment, (topic, offset))| self.begin(assignment, &topic, offset)).collect())
+    }
+
+    /// Starts reading at `offset`, and returns it.
+    fn begin(&self, assignment: &Assignment<'_>, topic: &Topic, offset: i64) -> i64 {
+        let part = Part::new(topic.id, Cursor::new(offset, assignment.stop));
+        self.shared.lock().assign((topic.name.clone(), assignment.partition), part);
         self.shared.wake.notify_one();
-        Ok(offset)
-    }
-
-    /// The topic. It is looked up unless that has just been done for another of its partitions.
-    async fn leaders(&mut self, name: &str, partition: i32) -> Result<Arc<Leaders>, Error> {
-        let last = self.last.take().filter(|(at, last)| {
-            let is_recent = clock::now() < *at + LOOKED_UP_AGE_MAX;
-            is_recent && &*last.topic.name == name && last.topic.has(partition) && partition > 0
-        });
-        let (at, leaders) = match last {
-            Some(last) => last,
-            None => {
-                let leaders = offsets::leaders(&self.client, name).await?;
-                (clock::now(), Arc::new(leaders))
-            }
-        };
-        if !leaders.topic.has(partition) {
-            return Err(leaders.topic.unknown_partition(partition));
-        }
-        self.last = Some((at, leaders.clone()));
-        Ok(leaders)
-    }
-
-    async fn resolve(
-        &self,
-        topic: &str,
-        known: Option<&Leaders>,
-        partition: i32,
-        start: Start,
-    ) -> Result<i64, Error> {
-        match start {
-            Start::Offset(offset) if offset >= 0 => return Ok(offset),
-            Start::Offset(offset) => {
-                return Err(Error::new(ErrorKind::Invalid, format!("offset {offset} is negative")));
-            }
-            _ => {}
-        }
-        let patience = self.client.config().request_timeout;
-        let mut offsets = offsets::each_start(
-            &self.client,
-            topic,
-            known,
-            &[partition],
-            start,
-            self.shared.isolation,
-            patience,
-        )
-        .await?;
-        let offset = offsets.remove(&partition);
-        offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a requested partition"))?
+        offset
     }
 
     pub(super) async fn seek(&self, topic: &str, partition: i32, to: Start) -> Result<i64, Error> {
         let key = self.key(topic, partition)?;
-        let offset = self.resolve(topic, None, partition, to).await?;
+        let offset = self.resolver.offset(topic, None, partition, to).await?;
         self.shared.lock().rewind(&key, offset);
         self.shared.wake.notify_one();
         Ok(offset)

@@ -2,13 +2,13 @@
 //!
 //! Connection attempts and look-ups run beside the loop, so that a dead broker delays nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use caudal_proto::batch::{self, Header};
 use caudal_proto::v1 as wire;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 use tokio_stream::{StreamExt as _, StreamMap, StreamNotifyClose};
 use wire::fetch_stream_response::Message;
@@ -35,6 +35,14 @@ pub(super) enum Job {
     Stream(Arc<str>, Box<Result<(Link, Answers), Error>>),
     /// A stream to a better shard, if one was reached.
     Moved(Arc<str>, Option<Box<(Link, Answers)>>),
+}
+
+/// What the application has looked up for partitions that it is about to assign.
+#[derive(Default)]
+pub(super) struct Preparation {
+    pub(super) metadata: Vec<Arc<Metadata>>,
+    /// The addresses of their leaders.
+    pub(super) leaders: BTreeSet<Arc<str>>,
 }
 
 /// What is known of the stream to one broker.
@@ -74,7 +82,7 @@ impl Drop for Stop {
 }
 
 /// Runs until the consumer is dropped.
-pub(super) async fn run(client: Client, shared: Arc<Shared>) {
+pub(super) async fn run(client: Client, shared: Arc<Shared>, preparations: mpsc::Receiver<Preparation>) {
     let task = Task {
         shared: shared.clone(),
         client,
@@ -90,14 +98,17 @@ pub(super) async fn run(client: Client, shared: Arc<Shared>) {
     };
     // Also if the task is dropped early: the reader must not wait for ever.
     let _stop = Stop(shared);
-    task.run().await;
+    task.run(preparations).await;
 }
 
 impl Task {
-    async fn run(mut self) {
+    async fn run(mut self, mut preparations: mpsc::Receiver<Preparation>) {
         let mut alarm = Alarm::new(self.checks.due_at);
         while !self.shared.lock().closing {
             let now = clock::now();
+            while let Ok(preparation) = preparations.try_recv() {
+                self.prepare(&preparation, now);
+            }
             self.drop_silent(now);
             self.doubt_slow(now);
             self.retry_brokers(now);
@@ -128,6 +139,18 @@ impl Task {
                 () = alarm.by(wake_at) => {}
             }
         }
+    }
+
+    fn prepare(&mut self, preparation: &Preparation, now: Instant) {
+        for metadata in &preparation.metadata {
+            self.metadata.adopt(metadata);
+        }
+        for address in &preparation.leaders {
+            self.broker(address, now);
+        }
+
+        // Only then can a partition that is already assigned have another leader.
+        self.changed |= self.metadata.take_news();
     }
 
     /// The open stream to a broker. If there is none, starts to open one.

@@ -11,7 +11,7 @@ use super::{TrySendError, closed, task};
 use crate::batcher::{self, Batcher, PushError};
 use crate::client::Client;
 use crate::clock;
-use crate::config::{BYTES_PER_LOCK, ProducerConfig};
+use crate::config::{BYTES_PER_LOCK, ProducerConfig, TOPICS_PER_REQUEST};
 use crate::delivery::{Deliveries, Delivery, UnobservedFailures};
 use crate::error::{Error, ErrorKind};
 use crate::health::{Health, Outage};
@@ -196,16 +196,40 @@ impl Entry {
         pushed.unwrap_or_else(|| Err(TrySendError::Failed(closed())))
     }
 
+    /// Whether a record for this topic would have to wait for its metadata.
+    pub(super) fn lacks(&self, topic: &str) -> bool {
+        self.0.lock().batcher.lacks(topic)
+    }
+
+    /// Has unknown topics looked up together, as many as fit into the next request and into the batcher.
+    pub(super) fn prefetch_metadata<'a>(&self, topics: impl Iterator<Item = &'a str>) {
+        let mut state = self.0.lock();
+        let wanted_max = state.batcher.free_slots().min(TOPICS_PER_REQUEST);
+
+        for topic in topics {
+            if state.wanted.len() >= wanted_max {
+                break;
+            }
+            if state.batcher.lacks(topic) {
+                self.want(&mut state, topic);
+            }
+        }
+    }
+
+    fn want(&self, state: &mut State, topic: &str) {
+        if !state.wanted.contains(topic) {
+            state.failed_topics.remove(topic);
+            state.wanted.insert(Arc::from(topic));
+            self.0.wake.notify_one();
+        }
+    }
+
     /// Has the topic looked up, if that may help a record that was not accepted.
     fn not_pushed(&self, state: &mut State, topic: &str, error: PushError) -> TrySendError {
         match error {
             PushError::Full => TrySendError::Full,
             PushError::UnknownTopic => {
-                if !state.wanted.contains(topic) {
-                    state.failed_topics.remove(topic);
-                    state.wanted.insert(Arc::from(topic));
-                    self.0.wake.notify_one();
-                }
+                self.want(state, topic);
                 TrySendError::TopicNotReady
             }
             PushError::Refused(error) => {

@@ -1,6 +1,6 @@
 //! Collects the records of a transaction in one batch per partition, and sends the batches to their leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_proto::batch::{Builder, Codec, Producer};
@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::requests::{Attempts, is_transient};
 use crate::client::Client;
-use crate::config::{BATCH_BYTES, TRANSACTION_BATCHES_MAX, TRANSACTION_BUFFER_BYTES};
+use crate::config::{BATCH_BYTES, TOPICS_PER_REQUEST, TRANSACTION_BATCHES_MAX, TRANSACTION_BUFFER_BYTES};
 use crate::error::{Error, ErrorKind};
 use crate::metadata::{Metadata, Topic};
 use crate::offsets::{by_name, no_leader};
@@ -83,6 +83,21 @@ impl Batches {
             match self.refresh(vec![by_name(record.topic)]).await {
                 Err(error) if is_transient(&error) => attempts.pause(error).await?,
                 result => return result,
+            }
+        }
+    }
+
+    /// Looks up the unknown topics together. [`Batches::look_up`] repeats what fails, and reports it.
+    pub(super) async fn prefetch_metadata(&mut self, topics: &[&str]) {
+        let unknown = topics.iter().filter(|topic| self.metadata.topic(topic).is_none());
+        let unknown: Vec<_> = BTreeSet::from_iter(unknown).into_iter().map(|topic| by_name(topic)).collect();
+        if unknown.len() < 2 {
+            return;
+        }
+
+        for topics in unknown.chunks(TOPICS_PER_REQUEST) {
+            if self.refresh(topics.to_vec()).await.is_err() {
+                return;
             }
         }
     }

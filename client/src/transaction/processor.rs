@@ -356,6 +356,11 @@ impl Processor {
     async fn write(&mut self, work: Work) -> Result<(), Error> {
         self.producer.begin()?;
         self.producer.send_offsets(&self.consumer, work.offsets)?;
+
+        let mut topics: Vec<&str> = work.outputs.iter().map(|output| &*output.topic).collect();
+        topics.dedup();
+        self.producer.prefetch_metadata(&topics).await;
+
         for output in &work.outputs {
             let headers: Vec<_> =
                 output.headers.iter().map(|(key, value)| NewHeader { key, value: Some(value) }).collect();

@@ -85,6 +85,7 @@ impl Attempts {
 }
 
 /// The coordinator of a transactional id or a group, wherever it moves.
+#[derive(Clone)]
 pub(super) struct Coordinator {
     client: Client,
     name: String,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use caudal_proto::v1 as wire;
 
 use super::requests::Coordinator;
+use crate::concurrency::concurrently;
 use crate::consumer::{Consumer, Start};
 use crate::error::{Error, ErrorKind};
 use crate::{clock, retry};
@@ -67,8 +68,13 @@ async fn stable_offsets(
         topics.remove(offset.topic.as_str());
     }
 
+    let mut requests = Vec::new();
     for topic in topics {
-        match coordinator.stable_offsets(Some(topic)).await {
+        let mut coordinator = coordinator.clone();
+        requests.push(async move { coordinator.stable_offsets(Some(topic)).await });
+    }
+    for response in concurrently(requests).await {
+        match response {
             Ok(named) => {
                 stable.offsets.extend(named.offsets);
                 stable.pending.extend(named.pending);

@@ -1,6 +1,7 @@
 //! Lists and describes queues, without the topics that the caller may not see.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
 
 use caudal_broker_api::Boxed;
 use caudal_broker_api::errors::{Failed, mismatched_reply};
@@ -53,11 +54,13 @@ impl QueueContext {
             self.on_queue(Operation::Describe, &request.queue)?;
             let _turn = self.api.turn_to_describe().await;
             let status = self.status(&request.queue, request.with_finished).await?;
-            let logs = self.logs_of(std::slice::from_ref(&status)).await;
+            let logs = self.logs_of(slice::from_ref(&status)).await;
             let mut description = self.queue_description(&status, &logs);
             // Backups and standbys need only the positions.
             if !request.with_finished {
-                UnreadScan::new(self, &logs).narrow(&mut description, &status).await;
+                UnreadScan::new(self, &logs)
+                    .narrow(slice::from_mut(&mut description), slice::from_ref(&status))
+                    .await;
             }
             description.findings =
                 findings(&status, &description, &logs, |topic| self.api.topic_id(topic).is_some());
@@ -89,10 +92,7 @@ impl QueueContext {
             let (mut statuses, errors) = self.all_statuses().await;
             let (mut queues, logs) = self.summarize(&mut statuses, request.with_lag).await;
 
-            let mut scan = UnreadScan::new(self, &logs);
-            for (description, status) in queues.iter_mut().zip(&statuses) {
-                scan.narrow(description, status).await;
-            }
+            UnreadScan::new(self, &logs).narrow(&mut queues, &statuses).await;
 
             let mut response = v1::ListQueuesResponse { queues, errors };
             self.add_delays(&mut response);

@@ -28,6 +28,7 @@ mod own_topics;
 mod owner;
 mod pages;
 mod positions;
+mod read_ahead;
 mod reading;
 mod ready;
 mod reasons;

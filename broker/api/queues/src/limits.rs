@@ -188,6 +188,10 @@ pub(super) const WAITING_SCAN_MS: u64 = 5_000;
 pub(super) const READY_SCAN_BYTES: u64 = 8 * 1024 * 1024;
 pub(super) const READY_SCAN_MS: u64 = 1_000;
 
+/// A search through partitions first reads this many of them together, and waits this long for them.
+pub(super) const READ_AHEAD_PARTITIONS: usize = 1_024;
+pub(super) const READ_AHEAD_WAIT: Duration = Duration::from_millis(400);
+
 /// How often a broker asks whether queues need the expired records of its partitions.
 pub(crate) const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -3,10 +3,11 @@
 //! The lag includes every record that a queue has not read, also those that its filter will skip. In a queue with delays these
 //! are the waiting jobs, and without a receiver the queue reads nothing. So a description reads them, within a limit.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use caudal_broker_queues::{Filter, Progress, Status};
+use caudal_broker_queues::{Filter, Partition, Progress, Status};
 use caudal_proto::v1;
 use tokio::time::timeout;
 
@@ -43,16 +44,48 @@ impl UnreadScan<'_> {
         UnreadScan { context: context.for_queues(), logs, bytes: 0, deadline_ms }
     }
 
-    /// Narrows the bounds of a queue with delays. They meet if all its unread records were examined.
-    pub(crate) async fn narrow(&mut self, description: &mut v1::QueueDescription, status: &Status) {
-        let definition = &status.definition;
-        let Some(mut most) = description.ready_max.filter(|most| *most > description.ready_min) else {
-            return;
-        };
-        // With a receiver, the queue is reading these records itself.
-        if !definition.has_delays() || status.has_receivers {
-            return;
+    /// Narrows the bounds of the queues with delays. They meet if all unread records of a queue were examined.
+    pub(crate) async fn narrow(&mut self, descriptions: &mut [v1::QueueDescription], statuses: &[Status]) {
+        let mut queues: Vec<_> = descriptions.iter_mut().zip(statuses).collect();
+        queues.retain(|(description, status)| {
+            // With a receiver, the queue is reading these records itself.
+            description.ready_max > Some(description.ready_min)
+                && status.definition.has_delays()
+                && !status.has_receivers
+        });
+
+        // Queues with the same isolation share their reads.
+        let mut ahead = BTreeMap::new();
+        for (_, status) in &queues {
+            let rules = &status.definition.rules;
+            let (_, starts) = ahead.entry(rules.read_uncommitted).or_insert((rules, Vec::new()));
+            starts.extend(self.unread_starts(status));
         }
+        for (rules, starts) in ahead.into_values() {
+            self.context.read_ahead(rules, starts).await;
+        }
+
+        for (description, status) in queues {
+            self.narrow_one(description, status).await;
+        }
+    }
+
+    /// The first unread offset of each partition that has one.
+    fn unread_starts(&self, status: &Status) -> Vec<(Partition, i64)> {
+        let next: BTreeMap<_, _> =
+            status.partitions.iter().map(|it| (it.position.partition, it.next)).collect();
+        let start = |partition| {
+            let next = next.get(&partition).copied().unwrap_or(0);
+            let log = self.logs.get(&(partition, next))?;
+            let start = next.max(log.log_start);
+            (start < end_of(&status.definition, log)).then_some((partition, start))
+        };
+        partitions_of(&self.context.live_topics(&status.definition)).into_iter().filter_map(start).collect()
+    }
+
+    async fn narrow_one(&mut self, description: &mut v1::QueueDescription, status: &Status) {
+        let definition = &status.definition;
+        let Some(mut most) = description.ready_max else { return };
         let Ok(filter) = Filter::parse(&definition.rules.filter) else { return };
 
         let mut least = description.ready_min;

@@ -15,6 +15,7 @@ use serde::Serialize;
 use self::report::Report;
 use super::layout::{self, nodes_of};
 use super::optional;
+use crate::concurrency::concurrently;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -187,8 +188,10 @@ async fn cancel<'a>(
     partitions: impl Iterator<Item = (&'a str, i32)>,
 ) -> Result<u64, Failure> {
     let (mut tally, mut cancelled) = (Tally::default(), 0);
-    for (topic, partition) in partitions {
-        match admin.cancel_move(topic, partition).await {
+    for response in
+        concurrently(partitions.map(|(topic, partition)| admin.cancel_move(topic, partition))).await
+    {
+        match response {
             Err(error) if matches!(error.reason(), Some(Reason::NoMove | Reason::UnknownTopic)) => {}
             response => cancelled += u64::from(tally.take(response).is_ok()),
         }

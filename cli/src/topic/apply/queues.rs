@@ -7,14 +7,13 @@ use caudal_client::{Admin, Error, ErrorKind, Reason};
 use caudal_proto::delay::{self, FORWARD_TO};
 use caudal_proto::queue::ALLOW_COMPACTED;
 use caudal_proto::timer::timer_name;
-use futures_util::{StreamExt, stream};
 
 use super::report::{Item, Kind, Step};
+use crate::concurrency::concurrently;
 use crate::context::tell;
 use crate::failure::Failure;
 use crate::topic::file::queue::{self, DeclaredQueue, FLAGS, Settings};
 use crate::topic::file::{Annotations, Errors, TopicFile};
-use crate::topic::guard::CONCURRENT_TOPICS;
 use crate::values::queues::Definition;
 use crate::values::queues::keys::{DEAD_LETTER_TOPIC, FILTER};
 
@@ -116,6 +115,11 @@ impl<'a> QueuePlan<'a> {
                 .push(format!("queue {name} will not run the waiting jobs that do not match its new filter"));
         }
         item
+    }
+
+    /// Whether the step may depend on an earlier one: forwarding queues create and mark topics that others can share.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.declared.settings.contains_key(FORWARD_TO)
     }
 
     /// The topics that must exist before the step.
@@ -237,9 +241,8 @@ pub(super) async fn plan<'a>(
     annotations: &Annotations,
     errors: &mut Errors<'_>,
 ) -> Vec<QueuePlan<'a>> {
-    let requests: Vec<_> =
-        file.queues.iter().map(|it| plan_one(admin, file, it, existing, annotations)).collect();
-    let results: Vec<_> = stream::iter(requests).buffered(CONCURRENT_TOPICS).collect().await;
+    let requests = file.queues.iter().map(|it| plan_one(admin, file, it, existing, annotations));
+    let results = concurrently(requests).await;
 
     let mut plans = Vec::new();
     for (declared, result) in file.queues.iter().zip(results) {

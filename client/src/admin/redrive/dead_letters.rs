@@ -4,10 +4,15 @@ use caudal_proto::batch::{self, INFLATE_BYTES_MAX};
 use caudal_proto::redrive::{LETTER_PREFIX, PROGRESS_ANNOTATION, Progress};
 
 use crate::admin::Admin;
+use crate::concurrency::concurrently;
 use crate::config::DEAD_LETTERS_FETCH_BYTES;
 use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
 use crate::record::{Header, Record};
+
+/// The first reads of this many partitions are concurrent. They are small, because the limit may make them unnecessary.
+const PARTITIONS_AHEAD: i32 = 32;
+const FIRST_READ_BYTES: u32 = 64 * 1024;
 
 /// A record that a queue has moved to its dead letter topic. The other fields come from its `__dlq.errors.*` headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,10 +65,25 @@ impl Admin {
         let progress = Progress::parse(topic.id.to_string(), annotation);
         let (export, mut letters) = (self.export_from(&topic.name, topic.id), Vec::new());
         let damaged = |error: batch::Error| Error::new(ErrorKind::Damaged, error.to_string());
+        let mut first_reads = Vec::new().into_iter();
         for partition in 0..topic.count() {
+            if letters.len() >= limit {
+                break;
+            }
+            if partition % PARTITIONS_AHEAD == 0 {
+                let ahead = partition..topic.count().min(partition + PARTITIONS_AHEAD);
+                let read =
+                    |partition| export.read(partition, progress.first_pending(partition), FIRST_READ_BYTES);
+                first_reads = concurrently(ahead.map(read)).await.into_iter();
+            }
+
+            let mut first_read = first_reads.next();
             let (mut next, mut end) = (progress.first_pending(partition), i64::MAX);
             while next < end && letters.len() < limit {
-                let read = export.read(partition, next, DEAD_LETTERS_FETCH_BYTES).await?;
+                let read = match first_read.take() {
+                    Some(read) => read?,
+                    None => export.read(partition, next, DEAD_LETTERS_FETCH_BYTES).await?,
+                };
                 // The end is that of the first read, so that new records cannot keep the call running.
                 end = end.min(read.last_stable_offset);
                 for bytes in &read.batches {

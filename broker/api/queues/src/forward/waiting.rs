@@ -101,6 +101,7 @@ impl Search {
             progress.into_iter().map(|it| (it.position.partition, it.position)).collect();
 
         let mut result = Ok(());
+        let mut unfinished = Vec::new();
         for (partition, log) in partitions.into_iter().zip(logs) {
             if log.error.is_some() {
                 result = Err(UNREADABLE);
@@ -108,8 +109,16 @@ impl Search {
             }
             let position = positions.remove(&partition).unwrap_or_default();
             let offsets = position.offset.max(log.log_start)..end_of(&self.status.definition, &log);
+            if !offsets.is_empty() {
+                unfinished.push((partition, offsets, position.finished));
+            }
+        }
+
+        let starts = unfinished.iter().map(|(partition, offsets, _)| (*partition, offsets.start)).collect();
+        self.context.read_ahead(&self.status.definition.rules, starts).await;
+        for (partition, offsets, finished) in unfinished {
             let is_rung = Some(partition.topic) == waiting;
-            result = result.and(self.read(partition, offsets, &position.finished, is_rung).await);
+            result = result.and(self.read(partition, offsets, &finished, is_rung).await);
         }
         result
     }
