@@ -202,18 +202,20 @@ async fn a_stream_follows_a_recreated_topic_and_is_served_whichever_broker_it_na
 async fn a_shutdown_answers_exactly_the_requests_that_it_has_written() {
     let (mut broker, client) = start("-p 1");
     let idle = Publisher::open(&client, []).await;
-    let mut busy = Publisher::open(&client, []).await;
-    busy.call(request(vec![numbered(0)])).await.unwrap();
 
-    // Each of these needs its own write.
-    for number in 0..2000 {
-        let id = (number % 2 == 0).then(|| number.to_string());
-        busy.requests.try_send(request(vec![v1::Record { id, ..numbered(number) }])).unwrap();
-    }
+    // Each needs its own write. They leave in one frame: a client that is still sending when the broker exits may get its own
+    // library's error instead of the status.
+    let alternating = |number: usize| {
+        let id = number.is_multiple_of(2).then(|| number.to_string());
+        request(vec![v1::Record { id, ..numbered(number) }])
+    };
+    let mut busy = Publisher::open(&client, (0..100).map(alternating)).await;
+    wait::done("a response", busy.responses.message()).await.unwrap().unwrap();
+
     broker.terminate().unwrap();
     let (responses, status) = remaining(busy.responses).await;
-    assert_eq!(status.code(), Code::Unavailable);
-    assert_eq!(remaining(idle.responses).await.1.code(), Code::Unavailable);
+    assert_status(&status, Code::Unavailable, &["shutting down"]);
+    assert_status(&remaining(idle.responses).await.1, Code::Unavailable, &["shutting down"]);
 
     broker.wait().unwrap();
     broker.restart().unwrap();
