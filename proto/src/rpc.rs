@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use prost::Message;
 use tonic::client::{Grpc, GrpcService};
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::{Body, StdError, http};
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
@@ -144,6 +144,11 @@ impl<T: Send + 'static> Codec for AnyCodec<T> {
     }
 }
 
+/// Most messages are small, and glibc's allocator caches blocks up to this size. tonic begins with 8 KiB.
+fn small_buffers() -> BufferSettings {
+    BufferSettings::new(1024, 32 * 1024)
+}
+
 impl<T> Encoder for AnyCodec<T> {
     type Item = Payload;
     type Error = Status;
@@ -151,6 +156,10 @@ impl<T> Encoder for AnyCodec<T> {
     fn encode(&mut self, message: Payload, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         (message.0)(buffer);
         Ok(())
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
     }
 }
 
@@ -160,5 +169,9 @@ impl<T> Decoder for AnyCodec<T> {
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<T>, Status> {
         (self.0)(buffer.copy_to_bytes(buffer.remaining())).map(Some)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        small_buffers()
     }
 }

@@ -138,7 +138,7 @@ impl<'a> Members<'a> {
                     for name in public_lines.flat_map(|line| declared(line, "fn ")) {
                         methods.insert(name, file.layer);
                     }
-                } else if item.contains("struct RequestContext {") {
+                } else if item.contains("struct RequestContext {") || item.contains("pub struct Shared {") {
                     fields.extend(public_lines.filter_map(|line| field(line, &types)));
                 }
             }

@@ -4,6 +4,7 @@ pub(crate) mod about;
 pub(crate) mod areas;
 
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -33,6 +34,18 @@ use crate::shards::Shards;
 /// The broker, as one caller may use it. A listener gets one without a caller, and binds copies of it to its clients.
 #[derive(Clone)]
 pub struct RequestContext {
+    pub(crate) shared: Arc<Shared>,
+    /// The client, or [`Caller::NOBODY`].
+    pub(crate) caller: Caller,
+    /// Counts the memory of the response; `None` if the listener holds the request's slot, or there is no request.
+    pub(crate) slot: Option<Arc<RequestSlot>>,
+    pub(crate) forwarding: ForwardHeaders,
+}
+
+/// What all requests of a thread have in common. It has one reference count, because each request copies its handle several
+/// times, and the counts of its parts are shared by all cores.
+#[derive(Clone)]
+pub struct Shared {
     pub(crate) shards: Shards,
     pub(crate) security: Arc<Security>,
     /// What the shards publish.
@@ -53,14 +66,23 @@ pub struct RequestContext {
     /// The state that belongs to a single module.
     pub(crate) areas: Arc<Areas>,
     pub(crate) meter: Arc<ShardMeter>,
-    /// The client, or [`Caller::NOBODY`].
-    pub(crate) caller: Caller,
-    /// Counts the memory of the response; `None` if the listener holds the request's slot, or there is no request.
-    pub(crate) slot: Option<Arc<RequestSlot>>,
-    pub(crate) forwarding: ForwardHeaders,
+}
+
+impl Deref for RequestContext {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
 }
 
 impl RequestContext {
+    /// The same handle, with some parts of its own.
+    pub(crate) fn with_parts(mut self, change: impl FnOnce(&mut Shared)) -> RequestContext {
+        change(Arc::make_mut(&mut self.shared));
+        self
+    }
+
     /// Reports a listener's shared budgets in the metrics and in health checks. `source` must not own a context.
     pub fn report_usage(&self, source: impl Fn() -> Vec<Usage> + Send + 'static) {
         self.views.usage.register(move |_| source());

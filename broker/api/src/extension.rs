@@ -115,7 +115,8 @@ impl Privileged {
     /// A handle for a long stream. The client's deadline and routing headers do not apply to the calls that are made for it.
     pub fn for_stream(context: RequestContext) -> Privileged {
         let connections = Arc::clone(&context.areas.extension.stream_connections[context.shard.0 as usize]);
-        Privileged(RequestContext { connections, forwarding: ForwardHeaders::default(), ..context })
+        let context = context.with_parts(|parts| parts.connections = connections);
+        Privileged(RequestContext { forwarding: ForwardHeaders::default(), ..context })
     }
 
     pub fn extensions(&self) -> &Extensions {

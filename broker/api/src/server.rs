@@ -29,6 +29,7 @@ use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
 use crate::budget::usage;
 pub use crate::cluster::members::newcomers;
+use crate::context::Shared;
 pub use crate::context::about::{About, SaslPlaintext};
 use crate::context::areas::Areas;
 use crate::extension::Extensions;
@@ -100,7 +101,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         extension: Extensions::new(tls, meters.shards.len()),
     });
 
-    let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
+    let shared = |(number, meter): (u32, &Arc<ShardMeter>)| Shared {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
         views: Arc::clone(&views),
@@ -117,11 +118,14 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         connections: Arc::clone(&connections),
         areas: Arc::clone(&areas),
         meter: Arc::clone(meter),
+    };
+    let context = |shared| RequestContext {
+        shared: Arc::new(shared),
         caller: Caller::NOBODY,
         slot: None,
         forwarding: ForwardHeaders::default(),
     };
-    (0..).zip(&meters.shards).map(context).collect()
+    (0..).zip(&meters.shards).map(shared).map(context).collect()
 }
 
 /// A handle with the broker's own permissions, for a listener's background work.
@@ -190,11 +194,10 @@ impl RequestContext {
     /// A handle for a listener with a thread of its own. A connection to another broker runs on the thread that opens it, so
     /// the shards must not share that listener's connections, nor wait for its turns.
     pub fn for_own_thread(&self) -> RequestContext {
-        RequestContext {
-            connections: Connections::new(self.about.directory.tls()),
-            turns: Turns::new(self.clock),
-            describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
-            ..self.clone()
-        }
+        self.clone().with_parts(|parts| {
+            parts.connections = Connections::new(self.about.directory.tls());
+            parts.turns = Turns::new(self.clock);
+            parts.describing = Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE));
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! What `Produce`, `Fetch` and a job cost the broker, in allocations and system calls. Unlike times, these hardly depend on the machine.
+//! What `Produce`, `Publish`, `Fetch` and a job cost the broker, in allocations and system calls. Unlike times, these hardly depend on the machine.
 //!
 //! The broker is paused while a test sends, so that the requests arrive together as they do under load.
 
@@ -6,9 +6,12 @@ use std::io::Read;
 use std::os::unix::net::UnixStream;
 
 use caudal_harness::Fixture;
-use caudal_proto::v1::CreateQueueRequest;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_proto::v1::stream_service_client::StreamServiceClient;
+use caudal_proto::v1::{CreateQueueRequest, PublishRequest};
+use caudal_tests::ids::publish_request;
 use caudal_tests::queues;
+use futures_util::future::join_all;
 use tempfile::TempDir;
 
 use super::*;
@@ -124,6 +127,16 @@ async fn a_small_produce_request_allocates_six_times_at_most_and_no_buffer() {
     let request = |number| produce_request("t", -1, &[(number % 2, record())]);
     let cost = broker.cost(200, async || broker.produce(&mut clients, request).await).await;
     assert!(cost.allocations <= 6.0 && cost.bytes <= 4096.0 && cost.writes <= 1.0, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_publish_allocates_no_memory_for_calls_to_other_brokers() {
+    let broker = Counted::start(1).await;
+    let service = StreamServiceClient::new(broker.stage.channel());
+    let request = PublishRequest { topic: "t".to_owned(), ..publish_request("a=1") };
+    let publish = async |_| service.clone().publish(request.clone()).await.unwrap();
+    let cost = broker.cost(50, async || drop(join_all((0..50).map(publish)).await)).await;
+    assert!(cost.allocations <= 72.0 && cost.bytes <= 32_768.0, "{cost:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

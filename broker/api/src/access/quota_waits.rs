@@ -13,10 +13,9 @@ use crate::limits::{OPEN_REQUEST_BYTES, QUOTA_PRODUCE_WAIT_MS};
 impl RequestContext {
     /// A handle for a write whose caller stops waiting after `patience`. A quota rejects the write well before that, because
     /// the caller could not tell a write that still waits from one whose leader is lost.
-    pub(crate) fn limiting_quota_waits(&self, patience: Duration) -> RequestContext {
-        let mut context = self.clone();
-        context.forwarding.quota_wait_ms = Some(patience.as_millis() as u64 / 4 * 3);
-        context
+    pub(crate) fn limiting_quota_waits(mut self, patience: Duration) -> RequestContext {
+        self.forwarding.quota_wait_ms = Some(patience.as_millis() as u64 / 4 * 3);
+        self
     }
 
     /// Called once for each request over HTTP, as soon as its user is known. Waits for the quota of requests.

@@ -38,6 +38,12 @@ pub(super) async fn with_ids(context: &RequestContext, topic: &Arc<Topic>) -> Re
     if topic.config.ids_since_ms.is_some() {
         return Ok(Arc::clone(topic));
     }
+
+    // Boxed, or every write would carry the memory of this wait.
+    Box::pin(begin_ids(context, topic)).await
+}
+
+async fn begin_ids(context: &RequestContext, topic: &Arc<Topic>) -> Result<Arc<Topic>, Refusal> {
     context.check_upgraded(topic, "ids")?;
 
     let broker = RequestContext { slot: None, ..context.as_broker() };

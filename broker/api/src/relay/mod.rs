@@ -5,6 +5,7 @@
 //! * The leader serves only its own partitions, so a request takes one hop.
 //! * A write is repeated only if it is certain that it was not appended, or if all its records have ids.
 
+mod direct;
 mod first_id;
 mod items;
 mod keyed;
@@ -137,14 +138,16 @@ impl RequestContext {
         Box::pin(async move {
             check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
             let context = &self.needing(Needs::Topic(Operation::Write));
-            check_distinct(context, &request.items)?;
+            if request.items.len() > 1 {
+                check_distinct(context, &request.items)?;
+            }
             let has_results = convert::acks(request.acks)? != Acks::None;
             // Without an acknowledgement, a batch for a former leader would be lost unnoticed.
             let acks = if has_results { request.acks } else { v1::Acks::Leader.into() };
             let began = self.clock.micros();
             let send = |leader, items| async move {
                 let elapsed = Duration::from_micros(context.clock.micros() - began);
-                let context = context.limiting_quota_waits(patience.saturating_sub(elapsed));
+                let context = context.clone().limiting_quota_waits(patience.saturating_sub(elapsed));
                 let request = v1::ProduceRequest { acks, items };
                 Ok(match leader {
                     Some(leader) => context.call_broker(leader, methods::PRODUCE, request).await?.results,

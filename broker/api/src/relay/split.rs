@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_runtime::lifecycle::RunningWrite;
 use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1::{self, PartitionError, Reason};
 use caudal_proto::{delay, record_id};
 
+use super::direct;
 use crate::errors::{Refusal, partition_error};
 use crate::limits::{SPLIT_BATCH_BYTES, SPLIT_BATCH_RECORDS};
 use crate::topics::{Topic, topic_id_bytes};
@@ -247,35 +249,31 @@ impl<'a> SplitWrite<'a> {
                 self.running = Some(context.life.begin_write().ok_or(Refusal::ShuttingDown)?);
             }
 
-            let topic = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(self.topic.id))) };
-            let (mut items, mut sent) = (Vec::new(), Vec::new());
+            let mut sent = Vec::new();
             for (&partition, rest) in &mut self.batches {
                 let Some(mut batch) = rest.pop_front() else { continue };
                 let bytes = batch.finish(self.has_ids)?;
-                let data = Some(match &self.guard {
-                    Some(guard) => {
-                        v1::produce_item::Data::Guarded(v1::GuardedBatch { batch: bytes, ..guard.clone() })
-                    }
-                    None => v1::produce_item::Data::Batch(bytes),
-                });
-                items.push(v1::ProduceItem { topic: Some(topic.clone()), partition: Some(partition), data });
-                sent.push((partition, batch, rest));
+                sent.push(((partition, bytes), batch, rest));
             }
-            let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items };
-            let (response, mut written) = (context.relay_produce(request, patience).await?, Vec::new());
-            let is_receipt =
-                |it: &v1::ProduceResult| matches!(it.result, Some(v1::produce_result::Result::Receipt(_)));
-            self.has_written |= response.results.iter().any(is_receipt);
-            for (result, (partition, batch, rest)) in response.results.into_iter().zip(sent) {
-                let mut duplicates = Vec::new();
-                let base_offset = match result.result {
-                    Some(v1::produce_result::Result::Receipt(receipt)) => {
-                        duplicates = receipt.duplicates;
-                        Ok(receipt.base_offset)
-                    }
-                    Some(v1::produce_result::Result::Error(error)) => Err(error),
-                    None => Err(partition_error(&Refusal::UnknownOutcome)),
-                };
+
+            let mut outcomes = None;
+            if let ([((partition, bytes), ..)], None) = (&sent[..], &self.guard) {
+                let id = PartitionId { topic: self.topic.id, partition: *partition };
+                let appended = direct::append(context, id, bytes.clone(), patience).await;
+                outcomes = appended.map(|base_offset| vec![(base_offset, Vec::new())]);
+            }
+            let outcomes = match outcomes {
+                Some(outcomes) => outcomes,
+                None => {
+                    let batches = sent.iter().map(|(batch, ..)| batch.clone());
+                    let request = produce_request(self.topic, self.guard.as_ref(), batches);
+                    context.relay_produce(request, patience).await?.results.into_iter().map(outcome).collect()
+                }
+            };
+
+            self.has_written |= outcomes.iter().any(|(base_offset, _)| base_offset.is_ok());
+            let mut written = Vec::with_capacity(sent.len());
+            for ((base_offset, duplicates), ((partition, _), batch, rest)) in outcomes.into_iter().zip(sent) {
                 let is_throttled =
                     base_offset.as_ref().is_err_and(|error| error.reason() == Reason::Throttled);
                 if is_throttled && self.keeps_throttled && self.has_written {
@@ -290,5 +288,30 @@ impl<'a> SplitWrite<'a> {
             }
             Ok(written)
         })
+    }
+}
+
+fn produce_request(
+    topic: &Topic,
+    guard: Option<&v1::GuardedBatch>,
+    batches: impl Iterator<Item = (i32, Bytes)>,
+) -> v1::ProduceRequest {
+    let topic = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(topic.id))) };
+    let item = |(partition, batch)| {
+        let data = match guard {
+            Some(guard) => v1::produce_item::Data::Guarded(v1::GuardedBatch { batch, ..guard.clone() }),
+            None => v1::produce_item::Data::Batch(batch),
+        };
+        v1::ProduceItem { topic: Some(topic.clone()), partition: Some(partition), data: Some(data) }
+    };
+    v1::ProduceRequest { acks: v1::Acks::All.into(), items: batches.map(item).collect() }
+}
+
+/// The base offset of a batch, and its duplicates.
+fn outcome(result: v1::ProduceResult) -> (Result<i64, PartitionError>, Vec<v1::DuplicateRecord>) {
+    match result.result {
+        Some(v1::produce_result::Result::Receipt(receipt)) => (Ok(receipt.base_offset), receipt.duplicates),
+        Some(v1::produce_result::Result::Error(error)) => (Err(error), Vec::new()),
+        None => (Err(partition_error(&Refusal::UnknownOutcome)), Vec::new()),
     }
 }

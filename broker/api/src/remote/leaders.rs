@@ -1,6 +1,7 @@
 //! Sends the items of a call to the leaders of their partitions, and follows the leaders through elections.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
@@ -32,6 +33,12 @@ impl Repeat {
             true => Repeat::IfLost,
             false => Repeat::Never,
         }
+    }
+
+    /// Whether an item is sent again after its leader has responded with an error.
+    pub(crate) fn follows_item(self, reason: Reason) -> bool {
+        // This broker knows the partition, so the other one is a moment behind.
+        matches!(reason, Reason::UnknownTopicId | Reason::UnknownPartition) || self.follows(reason)
     }
 
     fn follows(self, reason: Reason) -> bool {
@@ -94,19 +101,26 @@ where
         let (clock, pause) = (self.context.clock, Duration::from_millis(RELAY_PAUSE_MS));
         let (began, mut until) = (clock.micros(), self.policy.wait);
         let elapsed = || Duration::from_micros(clock.micros() - began);
-        let (mut pending, mut outcomes) = (Vec::from_iter(0..self.partitions.len()), BTreeMap::new());
+
+        let mut outcomes = self.attempt((0..self.partitions.len()).collect(), Duration::ZERO, false).await;
+        outcomes.sort_by_key(|(index, _)| *index);
         loop {
-            for (index, outcome) in self.attempt(std::mem::take(&mut pending), elapsed(), false).await {
-                pending.extend(self.may_repeat(index, &outcome).then_some(index));
-                outcomes.insert(index, outcome);
+            let failed = outcomes.iter().filter(|(index, outcome)| self.may_repeat(*index, outcome));
+            let pending: Vec<usize> = failed.map(|(index, _)| *index).collect();
+            if pending.is_empty() {
+                break;
             }
-            until = until.min(elapsed().saturating_add(self.policy.retry));
+
             // A write that is begun at the last moment would only get an unknown outcome.
-            let is_over = pending.is_empty() || elapsed() + 4 * pause > until;
-            if is_over || timeout(pause, self.context.stopping()).await.is_ok() {
-                return outcomes.into_values().collect();
+            until = until.min(elapsed().saturating_add(self.policy.retry));
+            if elapsed() + 4 * pause > until || timeout(pause, self.context.stopping()).await.is_ok() {
+                break;
+            }
+            for (index, outcome) in self.attempt(pending, elapsed(), false).await {
+                outcomes[index].1 = outcome;
             }
         }
+        outcomes.into_iter().map(|(_, outcome)| outcome).collect()
     }
 
     /// Makes one attempt, and returns the outcomes that are known first.
@@ -115,6 +129,15 @@ where
     }
 
     async fn attempt(&self, indexes: Vec<usize>, elapsed: Duration, first_only: bool) -> Outcomes<T> {
+        if let [index] = indexes[..]
+            && let Ok(leader) = self.context.live_leader(self.partitions[index])
+        {
+            return self.call(leader, indexes, elapsed).await;
+        }
+        Box::pin(self.attempt_at_each(indexes, elapsed, first_only)).await
+    }
+
+    async fn attempt_at_each(&self, indexes: Vec<usize>, elapsed: Duration, first_only: bool) -> Outcomes<T> {
         let (mut outcomes, mut by_leader) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         let mut steps = self.context.steps();
         for index in indexes {
@@ -144,7 +167,7 @@ where
             context.is_dead(leader) || (repeat == Repeat::OnNewLeader && leaders.any(|now| now != leader))
         };
         let other = Some(leader).filter(|node| Some(*node) != context.views.node());
-        let calling = (self.send)(other, indexes.clone());
+        let calling = pin!((self.send)(other, indexes.clone()));
         let response = match other {
             Some(_) => timeout(wait.saturating_sub(elapsed), outages::unless(is_futile, calling))
                 .await
@@ -160,9 +183,7 @@ where
     fn may_repeat(&self, index: usize, outcome: &Result<T, Failed>) -> bool {
         let is_transient = match outcome.as_ref().map(|it| (self.error)(it).map(PartitionError::reason)) {
             Ok(None) => false,
-            // This broker knows the partition, so the other one is a moment behind.
-            Ok(Some(Reason::UnknownTopicId | Reason::UnknownPartition)) => true,
-            Ok(Some(reason)) => self.policy.repeat.follows(reason),
+            Ok(Some(reason)) => self.policy.repeat.follows_item(reason),
             Err(failed) => self.policy.repeat.follows(failed.error().reason()),
         };
         is_transient && self.context.dead_majority(self.partitions[index]).is_none()

@@ -147,7 +147,8 @@ impl RequestContext {
         method: Method<Q, R>,
         request: Q,
     ) -> Result<R, Failed> {
-        decode(self.send(node, &method.call(request)).await?)
+        // Boxed: most requests that could make this call are served here.
+        decode(Box::pin(self.send(node, &method.call(request))).await?)
     }
 
     async fn send(&self, node: NodeId, call: &Call) -> Result<Bytes, Failed> {

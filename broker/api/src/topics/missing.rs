@@ -20,7 +20,14 @@ impl RequestContext {
     /// As [`RequestContext::topic`], but a topic is unknown only if the controller does not know it either.
     pub fn find_topic(&self, topic: TopicRef) -> Boxed<'_, Result<Arc<Topic>, Refusal>> {
         Box::pin(async move {
-            self.wait_for_topics(&[topic], Duration::from_millis(CATALOG_WAIT_MS)).await.remove(0)
+            use Refusal::{CutOff, LeaderNotReady, UnknownTopic, UnknownTopicId};
+            match self.topic(Some(&topic)) {
+                Err(UnknownTopic { .. } | UnknownTopicId { .. } | LeaderNotReady | CutOff) => {
+                    let patience = Duration::from_millis(CATALOG_WAIT_MS);
+                    Box::pin(self.wait_for_topics(&[topic], patience)).await.remove(0)
+                }
+                decided => decided,
+            }
         })
     }
 
@@ -78,7 +85,8 @@ impl RequestContext {
         }
         match missing.is_empty() {
             true => Ok(()),
-            false => check(self, missing).await.map_or(Ok(()), Err),
+            // Boxed, or every request would carry the memory of a call to another broker.
+            false => Box::pin(check(self, missing)).await.map_or(Ok(()), Err),
         }
     }
 }

@@ -23,6 +23,7 @@ use super::extensions::{Extensions, Route};
 use super::gzip::{self, Inflated};
 use super::in_steps::InSteps;
 use super::incoming::Measured;
+use super::row::Row;
 use super::status::{for_consumer, status, understood};
 use super::weight::Weight;
 use super::windows::{LargeWindow, LargeWindows};
@@ -61,8 +62,9 @@ where
             let Guarded { context, extensions, hosts, .. } = self.clone();
             return Box::pin(async move { Ok(rest::respond(&context, &extensions, &hosts, request).await) });
         }
-        let route = self.extensions.route(request.uri().path());
-        if route.is_none() && !is_served(request.uri().path()) {
+        let row = table::find(request.uri().path());
+        let route = if row.is_none() { self.extensions.route(request.uri().path()) } else { None };
+        if row.is_none() && route.is_none() && !is_served(request.uri().path()) {
             // The router responds that there is no such service, and does not read the request.
             return Box::pin(self.service.call(request));
         }
@@ -73,20 +75,21 @@ where
             self.context.close_when_redirecting(client);
         }
         let (mut guarded, clock) = (self.clone(), self.context.clock());
-        let method = route.as_ref().map_or_else(|| counted::method(request.uri().path()), |it| it.counter);
+        let counter = row.map(|row| row.counter).or(route.as_ref().map(|route| route.counter));
+        let method = counter.unwrap_or_else(|| counted::method(request.uri().path()));
         let (is_stream, since) = (self.extensions.methods()[method].is_stream, clock.micros());
-        if let Some(row) = passage::for_another_broker(&self.context, &request) {
+        let names_broker = request.headers().contains_key(BROKER_HEADER);
+        if names_broker && let Some(row) = passage::for_another_broker(&self.context, &request) {
             return Box::pin(
                 async move { Ok(passage::pass(&guarded.context, row, is_stream, request).await) },
             );
         }
-        let names_broker = request.headers().contains_key(BROKER_HEADER);
         let is_consumer = request.uri().path() == CONSUME.info.path;
         let rejection = move |refusal| {
             if is_consumer { for_consumer(partition_error(&refusal)) } else { status(&refusal) }
         };
         Box::pin(async move {
-            let served = guarded.serve(request, route, is_stream).await;
+            let served = guarded.serve(request, row, route, is_stream).await;
             let micros = (served.is_ok() && !is_stream).then(|| clock.micros() - since);
             let mut response = served.unwrap_or_else(|refusal| rejection(refusal).into_http());
             if names_broker {
@@ -111,6 +114,7 @@ where
     async fn serve(
         &mut self,
         request: Request<Body>,
+        row: Option<&Row>,
         route: Option<Route>,
         is_stream: bool,
     ) -> Result<Response<Body>, Refusal> {
@@ -119,9 +123,9 @@ where
         let client = head.extensions.remove::<Arc<ClientConnection>>().ok_or_else(unknown)?;
         let (extension, method, weight) = match route {
             Some(Route { extension, method, weight, .. }) => (Some(extension), Some(method), weight),
-            None => (None, None, Weight::of(head.uri.path())),
+            None => (None, None, row.map_or_else(|| Weight::of(head.uri.path()), Row::weight)),
         };
-        let (needs, is_fetch, is_supervised) = match (method, table::find(head.uri.path())) {
+        let (needs, is_fetch, is_supervised) = match (method, row) {
             (Some(method), _) => (method.needs, method.returns_records, false),
             (None, Some(row)) => (row.needs, row.returns_records, row.is_supervised),
             (None, None) => (table::needs_without_row(head.uri.path()), false, false),
@@ -171,7 +175,7 @@ where
         let (head, mut body) = response.into_parts();
         let mut first = None;
         if slot.answer_bytes() >= LONG_FROM_BYTES {
-            (first, body) = context.offload(move || encode(body)).await?;
+            (first, body) = Box::pin(context.offload(move || encode(body))).await?;
         }
         let is_extension = method.is_some();
         let body =

@@ -19,9 +19,9 @@ use crate::row::Row;
 use crate::status::status;
 use crate::table;
 
-/// The method of a call that names another broker. Logins and `Consume` are served here, whichever broker they name.
+/// The method of a call with the header, if that names another broker. Logins and supervised streams are served here, whichever broker they name.
 pub(crate) fn for_another_broker(context: &RequestContext, request: &Request<Body>) -> Option<&'static Row> {
-    if !request.headers().contains_key(BROKER_HEADER) || named(request.headers()) == Some(context.node()) {
+    if named(request.headers()) == Some(context.node()) {
         return None;
     }
 

@@ -20,7 +20,10 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use crate::call::{Reply, reply, split};
+use crate::counted;
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
+use crate::shapes::{SHAPES, Taken};
+use crate::weight::Weight;
 
 pub(crate) type Serving = Task<Result<http::Response<Body>, Infallible>>;
 
@@ -33,6 +36,9 @@ pub(crate) struct Row {
     pub(crate) returns_records: bool,
     /// The handler checks its caller's login while it runs, and counts the memory of its responses by group and user.
     pub(crate) is_supervised: bool,
+    /// The position of its method in [`crate::METHODS`].
+    pub(crate) counter: usize,
+    request: Option<Taken>,
     handler: Handler,
 }
 
@@ -44,6 +50,16 @@ enum Handler {
 }
 
 impl Row {
+    fn new(path: &'static str, needs: Needs, handler: Handler) -> Row {
+        let counter = counted::method(path);
+        let request = SHAPES.request(path);
+        Row { path, needs, returns_records: false, is_supervised: false, counter, request, handler }
+    }
+
+    pub(crate) fn weight(&self) -> Weight {
+        Weight::of_request(self.path, self.request)
+    }
+
     pub(crate) fn returning_records(self) -> Row {
         Row { returns_records: true, ..self }
     }
@@ -88,7 +104,7 @@ where
         Box::pin(async move { Ok(handler(request).await?.map(Payload::new)) })
     };
     let handler = Handler::Unary(codec, Box::new(serve));
-    Row { path: method.info.path, needs, returns_records: false, is_supervised: false, handler }
+    Row::new(method.info.path, needs, handler)
 }
 
 pub(crate) fn stream<Q: Message + Default + 'static, R: Message + 'static, S>(
@@ -104,7 +120,7 @@ where
         Box::pin(async move { Ok(limited(ProstCodec::<R, Q>::new()).streaming(service, request).await) })
     };
     let handler = Handler::Stream(Box::new(serve));
-    Row { path: method.info.path, needs, returns_records: false, is_supervised: false, handler }
+    Row::new(method.info.path, needs, handler)
 }
 
 /// A method with one request, and a stream of responses.
@@ -123,7 +139,7 @@ where
         )
     };
     let handler = Handler::Stream(Box::new(serve));
-    Row { path: method.info.path, needs, returns_records: false, is_supervised: false, handler }
+    Row::new(method.info.path, needs, handler)
 }
 
 /// A stream that supervises itself: see [`Row::is_supervised`].
@@ -136,6 +152,16 @@ where
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
     Row { is_supervised: true, ..stream(method, needs, open) }
+}
+
+/// A supervised stream that decodes and encodes its own messages.
+pub(crate) fn framed<Q, R>(
+    method: Method<Streaming<Q>, Streaming<R>>,
+    needs: Needs,
+    open: fn(http::Request<Body>) -> http::Response<Body>,
+) -> Row {
+    let serve = move |request| -> Serving { Box::pin(ready(Ok(open(request)))) };
+    Row { is_supervised: true, ..Row::new(method.info.path, needs, Handler::Stream(Box::new(serve))) }
 }
 
 fn limited<C: Codec>(codec: C) -> Grpc<C> {

@@ -37,18 +37,18 @@ pub(crate) struct Weight {
 impl Weight {
     /// For requests to the method at a path.
     pub(crate) fn of(path: &str) -> Weight {
-        Weight::within(&SHAPES, path, usize::MAX)
+        Weight::of_request(path, SHAPES.request(path))
+    }
+
+    /// The same if the method's request is known.
+    pub(crate) fn of_request(path: &str, request: Option<Taken>) -> Weight {
+        let is_login = path.ends_with("/Authenticate");
+        Weight { shapes: &SHAPES, bytes_max: usize::MAX, request, message: None, is_login }
     }
 
     /// The same for a method of another schema, whose messages have at most `bytes_max`.
     pub(crate) fn within(shapes: &'static Shapes, path: &str, bytes_max: usize) -> Weight {
-        Weight {
-            shapes,
-            bytes_max,
-            request: shapes.request(path),
-            message: None,
-            is_login: path.ends_with("/Authenticate"),
-        }
+        Weight { shapes, bytes_max, ..Weight::of_request(path, shapes.request(path)) }
     }
 
     /// Errors: the message is too large for its method, or for a client that has not logged in.

@@ -15,10 +15,8 @@ use crate::shards::Shards;
 
 fn broker() -> (RequestContext, PartitionHandle, mpsc::Receiver<ShardCall>) {
     let (inbox, calls) = mpsc::channel(2 * PRODUCE_IN_FLIGHT_MAX);
-    let context = RequestContext {
-        shards: Shards::new(Handle::new(vec![inbox])),
-        ..crate::server::detached().unwrap()
-    };
+    let context = crate::server::detached().unwrap();
+    let context = context.with_parts(|parts| parts.shards = Shards::new(Handle::new(vec![inbox])));
     let id = PartitionId { topic: TopicId(uuid::Uuid::from_u128(7)), partition: 0 };
     let view = PartitionView::new(id, "orders".into(), Arc::default(), Arc::default(), (context.shard, 1));
     (context, PartitionHandle(Arc::new(view)), calls)
@@ -88,7 +86,7 @@ async fn a_listener_that_checks_nothing_cannot_write_for_a_stranger() {
     let (context, partition, mut calls) = broker();
     let security =
         Security::new(Mode::Required, &context.about, Arc::clone(&context.views), context.clock, None, 1);
-    let context = RequestContext { security: Arc::new(security), ..context };
+    let context = context.with_parts(|parts| parts.security = Arc::new(security));
     let streamed = Appender::new(&context).submit(&context, (), &partition, batch(1), Acks::All).await;
     assert!(matches!(streamed, Err(Refusal::Access(_))), "{streamed:?}");
     let single = context.append([Ok((partition, batch(1)))].into_iter(), Acks::All, None).await.unwrap();

@@ -138,7 +138,7 @@ async fn an_empty_partition_needs_permission_too() {
     let context = detached().unwrap();
     let security =
         Security::new(Mode::Required, &context.about, Arc::clone(&context.views), context.clock, None, 1);
-    let context = RequestContext { security: Arc::new(security), ..context };
+    let context = context.with_parts(|parts| parts.security = Arc::new(security));
     let results = Poll { min_bytes: 0, ..poll_of(&context) }.run().await;
     assert!(results.iter().all(|result| matches!(result, PollResult::Refused(Refusal::Access(_)))));
 }
