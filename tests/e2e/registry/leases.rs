@@ -1,8 +1,7 @@
 //! A POST is encoded with the latest schema, although it does not ask the registry's leader.
 
-use std::time::Duration;
-
 use caudal_broker::api::limits::{SCHEMAS_LEASE_MS, SCHEMAS_RENEWAL_MS};
+use caudal_broker::runtime::clock::Clock;
 use caudal_client::administration::schemas::Deletion;
 use caudal_client::administration::topics::PartitionScope;
 use caudal_harness::{Broker, Cluster, Fixture, wait};
@@ -10,7 +9,6 @@ use caudal_tests::http::scrape;
 use caudal_tests::registry::{TOPIC, schema};
 use caudal_tests::sdk::connect;
 use caudal_tests::validation::post;
-use tokio::time::Instant;
 
 /// Its partition is on all brokers, and its writes need no sync.
 const RECORDS: &str = "t -r 3 -c durability=memory";
@@ -43,17 +41,18 @@ fn assert_no_request_for_each_post(cluster: &Cluster) {
             |name: &str| name.starts_with("caudal_requests_total") && name.contains("CoordinateSchemas");
         samples.filter(|(name, _)| is_counted(name)).map(|(_, count)| count).sum()
     };
-    let began = Instant::now();
+    let clock = Clock::start();
     let before = requests();
     for broker in cluster.brokers.iter().cycle().take(90) {
         post_expecting(broker, None);
     }
     let made = requests() - before;
+    let elapsed_ms = clock.micros() / 1000;
 
     // A catch-up has up to three requests. Each broker may be in one at the beginning, and need another for its first POST.
-    let catch_ups = 2 + began.elapsed().as_millis() as u64 / SCHEMAS_RENEWAL_MS + 1;
+    let catch_ups = 2 + elapsed_ms / SCHEMAS_RENEWAL_MS + 1;
     assert!(made > 0.0 || before > 0.0, "the requests are not counted");
-    assert!(made <= (3 * 3 * catch_ups) as f64, "{made} requests in {:?}", began.elapsed());
+    assert!(made <= (3 * 3 * catch_ups) as f64, "{made} requests in {elapsed_ms} ms");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,14 +88,14 @@ async fn a_change_waits_for_the_lease_of_a_broker_that_does_not_respond() {
     let leader = cluster.brokers.iter().find(|broker| broker.node() == leader).unwrap();
 
     // The holder has no lease before its first POST.
-    let began = Instant::now();
+    let clock = Clock::start();
     let before = post_expecting(holder, Some(first));
     holder.pause().unwrap();
     let second = register(leader, 2).await;
-    let waited = began.elapsed();
+    let waited_ms = clock.micros() / 1000;
     holder.go_on().unwrap();
 
-    assert!(waited >= Duration::from_millis(SCHEMAS_LEASE_MS), "{waited:?}");
+    assert!(waited_ms >= SCHEMAS_LEASE_MS, "{waited_ms} ms");
     assert_stored(&cluster, &[before, post_expecting(holder, Some(second))]);
 }
 
