@@ -47,6 +47,7 @@ mod readiness;
 mod registry;
 mod remote;
 mod rot;
+mod round_trips;
 mod schema_tools;
 mod secured;
 mod serve;

@@ -37,6 +37,7 @@ pub mod registry;
 pub mod remote;
 pub mod replicas;
 pub mod repository;
+pub mod round_trips;
 pub mod schema_tools;
 pub mod sdk;
 pub mod secured;
