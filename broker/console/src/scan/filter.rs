@@ -36,6 +36,8 @@ enum Test {
         path: String,
         value: String,
         is_quoted: bool,
+        /// Finds `value` anywhere.
+        needle: Pattern,
     },
     /// A dead letter of this queue that has not been redriven.
     PendingLetter {
@@ -126,7 +128,9 @@ impl Test {
         match self {
             Test::Pattern(pattern) => in_either_form(bytes, |bytes| pattern.is_match(bytes)),
             Test::PendingLetter { .. } => false,
-            Test::Field { path, value, is_quoted } => str::from_utf8(bytes).is_ok_and(|text| {
+            // Parsing is slow, and a document without escapes can have the value only as it is written.
+            Test::Field { needle, .. } if !needle.is_match(bytes) && !bytes.contains(&b'\\') => false,
+            Test::Field { path, value, is_quoted, .. } => str::from_utf8(bytes).is_ok_and(|text| {
                 json::has_field(text, path, |token, text| match token {
                     Token::String => json::unquoted(text).is_some_and(|text| text == *value),
                     _ => !is_quoted && text == value,
@@ -145,11 +149,9 @@ fn field(text: &str) -> Result<Test, Failure> {
         return Err(expected());
     }
     let quoted = json::unquoted(value);
-    Ok(Test::Field {
-        path: path.to_owned(),
-        is_quoted: quoted.is_some(),
-        value: quoted.unwrap_or(value.into()).into(),
-    })
+    let is_quoted = quoted.is_some();
+    let value = quoted.unwrap_or(value.into()).into_owned();
+    Ok(Test::Field { path: path.to_owned(), needle: Pattern::exact(&value)?, value, is_quoted })
 }
 
 /// Whether a search text has the form `customer.id = 42`, unlike a sentence, a URL or base64.
@@ -230,6 +232,17 @@ mod tests {
         ] {
             assert!(!finds(text, "field", "all"), "{text}");
         }
+    }
+
+    #[test]
+    fn a_field_is_found_with_and_without_escapes() {
+        let passes = |text, document: &str| field(text).unwrap().passes(document.as_bytes());
+
+        for document in [r#"{"sum":"(a+b)"}"#, r#"{"sum":"(a\u002bb)"}"#] {
+            assert!(passes("sum = (a+b)", document) && passes("sum = \"(a+b)\"", document), "{document}");
+            assert!(!passes("sum = (A+B)", document) && !passes("total = (a+b)", document), "{document}");
+        }
+        assert!(passes("sum = \"\"", r#"{"sum":""}"#) && passes("sum = 1e+3", r#"{"sum":1e+3}"#));
     }
 
     #[test]

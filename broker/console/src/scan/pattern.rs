@@ -23,6 +23,11 @@ impl Pattern {
         Ok(Pattern { characters: compile(&RegexBuilder::new(&in_any_case(text)))?, bytes: None })
     }
 
+    /// Matches the text only as it is written.
+    pub(super) fn exact(text: &str) -> Result<Pattern, Failure> {
+        Ok(Pattern { characters: compile(&RegexBuilder::new(&regex::escape(text)))?, bytes: None })
+    }
+
     pub(super) fn regex(expression: &str) -> Result<Pattern, Failure> {
         // Errors are about the expression as the user has written it.
         Parser::new().parse(expression).map_err(|error| invalid(error.kind()))?;
