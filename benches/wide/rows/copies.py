@@ -28,7 +28,12 @@ def source_topic(lab: Lab) -> str:
 
 def location(lab: Lab, uses_bucket: bool) -> str:
     """The builds have the same bucket."""
-    return f"{lab.options.bucket}/{lab.directory.name}/{lab.name('store')}" if uses_bucket else str(lab.path("store"))
+    if uses_bucket:
+        return f"{lab.options.bucket}/{lab.directory.name}/{lab.name('store')}"
+
+    directory = lab.path("store")
+    directory.mkdir()
+    return str(directory)
 
 
 def timed_copy(lab: Lab, clusters: list[Cluster], *arguments: object) -> Sample:
