@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 use caudal_client::{
-    Codec, Consumer, ConsumerEvent, ErrorKind, GroupConfig, NewRecord, Reason, Record, Start,
+    Assignment, Codec, Consumer, ConsumerEvent, ErrorKind, GroupConfig, NewRecord, Reason, Record, Start,
 };
 use tokio_stream::StreamExt;
 
@@ -18,9 +18,11 @@ use crate::groups::{GROUP, cluster, join, next, quiet};
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 /// A call of each method. What follows a space names an argument that is rejected.
-const CALLS: [&str; 19] = [
+const CALLS: [&str; 21] = [
     "assign",
     "assign negative",
+    "assign_many",
+    "assign_many negative",
     "assign_until",
     "assign_until negative",
     "handle_concurrently",
@@ -81,6 +83,7 @@ impl Model {
         let partition = if call.ends_with("unassigned") { 7 } else { 0 };
         match method(call) {
             "assign" => _ = consumer.assign("t", 0, start).await?,
+            "assign_many" => _ = consumer.assign_many(&[Assignment::new("t", 0, start)]).await?,
             "assign_until" => _ = consumer.assign_until("t", 0, start, i64::MAX).await?,
             "unassign" => consumer.unassign("t", 0).await?,
             "seek" => _ = consumer.seek("t", 0, start).await?,
@@ -121,7 +124,9 @@ impl Model {
     async fn undo(&self, consumer: &mut Consumer, call: &str) {
         let position = Start::Offset(self.first_unhandled());
         match method(call) {
-            "assign" | "assign_until" | "unassign" => _ = consumer.assign("t", 0, position).await.unwrap(),
+            "assign" | "assign_many" | "assign_until" | "unassign" => {
+                _ = consumer.assign("t", 0, position).await.unwrap()
+            }
             "seek" | "seek_to_committed" => _ = consumer.seek("t", 0, position).await.unwrap(),
             "pause" => consumer.resume("t", 0).await.unwrap(),
             _ => {}
