@@ -42,6 +42,7 @@ pub(crate) const CLOCKS: &[(&str, &str)] = &[
     ("libs/net/src/dial/order.rs", "how long an address has been silent"),
     ("libs/net/src/resolver.rs", "the age of a name lookup"),
     ("tests/harness/wait.rs", "the limit of a test's wait"),
+    ("tests/support/round_trips.rs", "how long a client has been idle"),
 ];
 
 const CLOCK_CALLS: &[&str] = &[
