@@ -13,6 +13,13 @@ import confluent_kafka
 OUT = sys.stdout.fileno()
 AT_ONCE = 100  # records between two commits
 
+# Kafka's protocol makes these retriable, but librdkafka does not mark a commit that has failed with them as such.
+COORDINATOR_ERRORS = {
+    confluent_kafka.KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    confluent_kafka.KafkaError.COORDINATOR_NOT_AVAILABLE,
+    confluent_kafka.KafkaError.NOT_COORDINATOR,
+}
+
 
 def produce(brokers, topic):
     """Each line of the input is `PARTITION VALUE`, each of the output `PARTITION OFFSET VALUE`, with tabs."""
@@ -79,7 +86,8 @@ def commit(consumer):
         try:
             return consumer.commit(asynchronous=False)
         except confluent_kafka.KafkaException as failed:
-            if not failed.args[0].retriable():
+            error = failed.args[0]
+            if not error.retriable() and error.code() not in COORDINATOR_ERRORS:
                 raise
 
 
