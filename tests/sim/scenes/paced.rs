@@ -3,6 +3,7 @@
 use caudal_broker::ids::Offset;
 use caudal_broker::limits::{EARLY_OFFSETS_MAX, PEER_MESSAGES_IN_FLIGHT};
 use caudal_broker::log::{ReadError, Reader};
+use caudal_broker::node::{Guard, Marks};
 use caudal_broker::state::Request;
 use caudal_harness::lying_fs::{Fault, Op};
 
@@ -160,6 +161,26 @@ fn a_dead_process_and_a_clean_stop_skip_no_offset() {
     world.hosts[0].broker.as_mut().expect("a broker").close().expect("a disk that works");
     world.restart(0, Crash::PowerDies);
     assert_eq!(world.goes_on_at(), 2);
+}
+
+#[test]
+fn the_version_of_a_lost_record_is_not_reused_on_a_topic_that_was_never_paced() {
+    let mut world = World::new(7, 1);
+    world.found();
+    world.network.faulty = false;
+    world.pulses(30);
+    world.alter("durability", "memory");
+
+    let view = &world.hosts[0].broker.as_ref().expect("a broker").views[&id()];
+    let epoch = view.published.as_ref().expect("a view").epoch;
+    let guard = Guard { epoch, seen_to: Offset(0), watched: Vec::new(), watches_keys: false };
+    let mut batch = Writer::new(99, 0, false, Acks::All).make(vec![1], world.now.wall_ms, 5_000).batch;
+    batch.marks = Some(Box::new(Marks { hashes: Vec::new(), has_keys: false, guard: Some(guard) }));
+    assert!(receipt(&world.at_once(Call::Produce { partition: id(), batch, acks: Acks::All })).is_some());
+
+    // The broker cannot know whether it has acknowledged more than its disk has.
+    world.restart(0, Crash::PowerDies);
+    assert_eq!(world.goes_on_at(), EARLY_OFFSETS_MAX + 1);
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Keeps a leader from giving offsets again that an earlier one showed, and that were lost before their sync.
 //!
-//! A partition is *guarded* once it has had paced syncs. A replica that may have lost written entries is *marked*, and says so
-//! with its votes. Every leader of a guarded partition begins with an entry of kind *loss*, which skips [`EARLY_OFFSETS_MAX`]
-//! offsets or none. `docs/internals/adr/0013-paced-syncs.md` says why that is enough.
+//! A partition is *guarded* once it has had paced syncs, or has taken ids or a condition with `durability=memory`. A replica that
+//! may have lost written entries is *marked*, and says so with its votes. Every leader of a guarded partition begins with an entry
+//! of kind *loss*, which skips [`EARLY_OFFSETS_MAX`] offsets or none. `docs/internals/adr/0013-paced-syncs.md` says why that is
+//! enough.
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Term};

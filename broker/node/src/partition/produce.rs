@@ -101,6 +101,10 @@ impl Partition {
         // Reserved only now: a refused or duplicate batch must not take disk space.
         live.reserve(*id, entry_bytes(batch.bytes.len()), RoomFor::Records, placement, disk)?;
         let Batch { mut header, mut bytes, marks, .. } = batch;
+        // A version names an offset, so a power loss must not give that to another record. The receipt waits until this holds.
+        if durability == Durability::Memory && marks.as_ref().is_some_and(|marks| marks.guard.is_some()) {
+            live.replica.guard();
+        }
         if config.append_time {
             header.max_timestamp = live.replica.append_time(now.wall_ms);
             bytes = batch::date(bytes, header.max_timestamp);
