@@ -460,6 +460,11 @@ impl Node {
             && replica.followers().iter().any(|follower| replica.is_blocked(follower.replica))
     }
 
+    /// Whether the replica here leads, and cannot commit, because too many followers need entries which it cannot read.
+    pub fn is_stalled_by_damage(&self, id: PartitionId) -> bool {
+        self.partitions.get(&id).is_some_and(Partition::is_stalled_by_damage)
+    }
+
     /// The catalog as a snapshot; empty on other shards.
     pub fn control_state(&self) -> Bytes {
         self.control.as_ref().map(|control| control.catalog.snapshot()).unwrap_or_default()

@@ -36,6 +36,8 @@ pub(super) use self::lending::Lending;
 pub(super) use self::peer_check::PeerCheck;
 pub(super) use self::reporting::offsets;
 pub(super) use self::state::Repairs;
+use self::state::Waiting;
+use self::verdict::Wait;
 pub(super) use self::verification::ByteCounter;
 use super::reading::Work;
 use super::{Owner, Shard, ShardEffect};
@@ -107,7 +109,23 @@ impl Shard {
                 mark!("quarantine: damage keeps a new leader from committing");
                 self.begin_quarantine(now, partition);
             }
+            self.note_stall(partition);
             self.tell_damage(partition);
+        }
+    }
+
+    /// A ready leader in that situation keeps serving reads, so it must report its wait. Otherwise no recovery would be accepted.
+    fn note_stall(&mut self, partition: PartitionId) {
+        let open = self.logs.get(&partition).filter(|open| open.meta.can_be_quarantined(partition));
+        let is_stalled = !self.repairs.is_busy(partition) && self.node.is_stalled_by_damage(partition);
+        let index = open.filter(|_| is_stalled).and_then(|open| open.log.damaged_indexes().first().copied());
+
+        let wait = &mut self.repairs.state(partition).wait;
+        match index {
+            Some(index) => {
+                _ = wait.get_or_insert(Waiting { reason: Wait::Stalled, index, since: self.ticks })
+            }
+            None => _ = wait.take_if(|wait| wait.reason == Wait::Stalled),
         }
     }
 

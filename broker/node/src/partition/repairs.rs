@@ -43,18 +43,23 @@ impl RepairPeers {
     }
 }
 
-/// The voters that can win an election if a leader cannot commit, because followers need entries that it cannot read. Without
-/// any, the leader stays: it may still serve reads, which it could not after another election.
-pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) -> Vec<Follower> {
+/// The active voters that a leader can still feed, if they are no majority because others need entries that it cannot read.
+fn minority_after_damage(leader: &Replica, followers: &[Follower]) -> Option<Vec<Follower>> {
     let is_majority =
         |has: &dyn Fn(ReplicaId) -> bool| leader.by_majority(|id| Index(u64::from(has(id)))) > Index(0);
     let active = followers.iter().filter(|follower| follower.voter && follower.active);
     let (blocked, others): (Vec<Follower>, Vec<Follower>) =
         active.partition(|follower| leader.is_blocked(follower.replica));
     let is_among = |list: &[Follower], id: ReplicaId| list.iter().any(|follower| follower.replica == id);
-    if blocked.is_empty() || is_majority(&|id| id == leader.id() || is_among(&others, id)) {
-        return Vec::new();
-    }
+    let can_commit = blocked.is_empty() || is_majority(&|id| id == leader.id() || is_among(&others, id));
+    (!can_commit).then_some(others)
+}
+
+/// The voters that can win an election if a leader cannot commit, because followers need entries that it cannot read. Without
+/// any, the leader stays: it may still serve reads, which it could not after another election.
+pub(super) fn candidates_after_damage(leader: &Replica, followers: &[Follower]) -> Vec<Follower> {
+    let others = minority_after_damage(leader, followers).unwrap_or_default();
+
     // The winner needs this replica's vote, and so its whole log. It then sends its own copy of the entries.
     others.into_iter().filter(|follower| follower.matched >= leader.last_index()).collect()
 }
@@ -81,6 +86,12 @@ impl Partition {
             }
         }
         peers
+    }
+
+    /// Whether the replica leads, and has entries that it cannot commit before a follower gets one that it cannot read.
+    pub(crate) fn is_stalled_by_damage(&self) -> bool {
+        let Some(leader) = self.replica().filter(|it| it.commit() < it.last_index()) else { return false };
+        minority_after_damage(leader, &leader.followers()).is_some()
     }
 
     /// An idle leader would not tell the controller.

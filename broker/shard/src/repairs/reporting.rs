@@ -128,6 +128,9 @@ impl Shard {
                 };
                 (format!("{unreachable}, unless node {node} has one that it cannot send"), remedy)
             }
+            Wait::Stalled => {
+                ("no write is committed until a follower has them".to_owned(), self.advice(partition, open))
+            }
             Wait::Missing | Wait::BrokerDown | Wait::Uncommitted => {
                 (unreachable, self.advice(partition, open))
             }

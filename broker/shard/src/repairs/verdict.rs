@@ -30,6 +30,8 @@ pub(super) enum Wait {
     Deleted(ReplicaId),
     /// Every replica lacks the entry. Only a recovery can give it up.
     Missing,
+    /// The repair cannot begin: this leader cannot commit the rest of the segment before a follower has the entry.
+    Stalled,
 }
 
 /// The first row of the table that applies to the entry at `index`.

@@ -61,3 +61,25 @@ fn a_ready_leader_keeps_serving_reads_if_no_other_replica_can_lead() {
     scene.world.pulses(60);
     scene.assert_repaired(&receipts);
 }
+
+#[test]
+fn a_ready_leader_that_cannot_commit_does_not_prevent_a_recovery() {
+    let mut scene = Scene::new();
+    let [lost, damaged, behind] = scene.hosts;
+    scene.kill(behind);
+    let receipts = scene.write_old(2);
+    scene.world.elect(damaged, scene.partition);
+    scene.kill(lost);
+    scene.world.hand_over(damaged, scene.partition, Acks::All);
+    scene.damage(damaged, receipts[0].index, Part::Payload);
+    scene.world.start(behind);
+    scene.world.detect_stopped_brokers();
+    scene.world.pulses(200);
+    assert_eq!(scene.world.leader(scene.partition), Some(damaged));
+    assert!(scene.health(damaged).contains("caudal cluster recover"), "{}", scene.health(damaged));
+
+    scene.recover().expect("a recovery");
+    scene.world.pulses(100);
+    assert_eq!(scene.readable(damaged, &receipts), [receipts[1].base_offset.0]);
+    scene.write(1);
+}

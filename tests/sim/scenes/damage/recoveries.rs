@@ -15,6 +15,9 @@ impl Scene {
         self.world.answers.clear();
         self.world.input(controller, PartitionId::CONTROL, ShardInput::Machine(Input::Call(ticket, call)));
         self.world.pulses(3);
+
+        // A leader that is held also fails the writes that wait for it.
+        self.world.answers.retain(|reply| !matches!(reply, Reply::Produced(_)));
         match self.world.answers.pop() {
             Some(Reply::Control(Ok(state::Reply::Recovered(result)))) => result,
             reply => panic!("{reply:?}"),
