@@ -77,6 +77,12 @@ impl<'a> Indexing<'a> {
         entries.sort_unstable();
         entries.shrink_to_fit();
         summary.entries = entries.len() as u64;
+
+        // The cleaner keeps every record that an index of ids needs.
+        let (uncleaned_from, has_clean_files) = reader.uncleaned_from();
+        if has_clean_files && settings.subject == Subject::Keys {
+            summary.cleaned_to = uncleaned_from.0.min(summary.end.offset);
+        }
         Ok((Some(Run::in_memory(summary, entries, &settings.memory)), next_offset))
     }
 

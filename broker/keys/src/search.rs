@@ -15,6 +15,7 @@ use crate::limits::{SEARCH_ENTRY_BYTES, SEARCH_FOUND_BYTES, SEARCH_INFLATE_BYTES
 use crate::run::Run;
 use crate::runs::Snapshot;
 use crate::subject::Subject;
+use crate::summary::Hole;
 
 /// Which records a search wants, and at which end of its offsets it begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,16 +62,21 @@ pub(crate) fn step(snapshot: &Snapshot, settings: &Settings, log: (&Reader, i64)
     let first = if query.order == Order::Forward { query.offsets.start } else { query.offsets.end - 1 };
     let indexed = snapshot.start.offset..snapshot.end.min(stable).max(snapshot.start.offset);
 
+    // A log that has lost a clean file reads its segments again. They have records that the index has never seen.
+    let cleaned_to = snapshot.runs.iter().map(|run| run.summary.cleaned_to).max().unwrap_or_default();
+    let revived = (cleaned_to > 0).then(|| Hole { start: reader.uncleaned_from().0.0, end: cleaned_to });
+    let holes = || snapshot.holes().copied().chain(revived.filter(|hole| hole.start < hole.end));
+
     // The part of the query around its first offset in which the index has either all records or none.
-    let holes = snapshot.holes().flat_map(|hole| [hole.start, hole.end]);
+    let edges = holes().flat_map(|hole| [hole.start, hole.end]);
     let mut offsets = query.offsets.clone();
-    for edge in holes.chain([indexed.start, indexed.end]) {
+    for edge in edges.chain([indexed.start, indexed.end]) {
         match edge <= first {
             true => offsets.start = offsets.start.max(edge),
             false => offsets.end = offsets.end.min(edge),
         }
     }
-    if !indexed.contains(&first) || snapshot.holes().any(|hole| (hole.start..hole.end).contains(&first)) {
+    if !indexed.contains(&first) || holes().any(|hole| (hole.start..hole.end).contains(&first)) {
         return Step::Unindexed(offsets);
     }
 

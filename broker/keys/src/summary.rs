@@ -82,6 +82,9 @@ pub(crate) struct Summary {
     pub misplaced_offset: Option<i64>,
     #[prost(message, repeated, tag = "8")]
     pub holes: Vec<Hole>,
+    /// Records below this offset may have been read from clean files.
+    #[prost(int64, tag = "9")]
+    pub cleaned_to: i64,
 }
 
 impl Summary {
@@ -96,6 +99,7 @@ impl Summary {
         self.log_bytes += next.log_bytes;
         self.misplaced_offset = next.misplaced_offset.or(self.misplaced_offset);
         self.holes.extend(&next.holes);
+        self.cleaned_to = self.cleaned_to.max(next.cleaned_to);
         self
     }
 }

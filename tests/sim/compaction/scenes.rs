@@ -3,6 +3,7 @@
 mod damage;
 mod durability;
 mod ids;
+mod key_index;
 mod last_copies;
 mod reading;
 mod recovery;

@@ -290,6 +290,13 @@ impl Reader {
         self.shared().clean.state().lost.at(offset).is_some()
     }
 
+    /// The offset from which reads use segments instead of clean files, and whether there are any clean files before it.
+    pub fn uncleaned_from(&self) -> (Offset, bool) {
+        let layout = self.shared().clean.layout();
+        let (pieces, offset) = layout.before_segments();
+        (offset, !pieces.is_empty())
+    }
+
     pub fn clean_status(&self) -> CleanStatus {
         let (segments, layout) = (self.shared().segments(), self.shared().clean.layout());
         let clean_end = layout.clean_end();

@@ -1,0 +1,48 @@
+//! A key index that was built from clean files.
+
+use std::sync::Arc;
+
+use caudal_broker::log::{Fs, InflatedBatches};
+use caudal_broker_keys::{Order, Pass, Query, Step, Subject};
+
+use super::*;
+use crate::key_indexes::KeyIndexes;
+use crate::rng::Rng;
+
+#[test]
+fn an_index_does_not_answer_for_records_that_return_with_their_segment() {
+    let mut cluster = cluster(3, &[]);
+    let [cleaned, others @ ..] = cluster.roles();
+    cluster.held.extend(others);
+    let [older, newer] = ["key", "key"].map(|key| cluster.put(key));
+    cluster.until("the older record is removed", |cluster| cluster.has(cleaned, &[newer]));
+
+    let end = Offset(newer + 1);
+    let reader = cluster.reader(cleaned);
+    let mut indexes = KeyIndexes::of(Subject::Keys, Rng::new(SEED, "key indexes"));
+    let index = indexes.index(cleaned, 0, partition(), &reader);
+    let pass = Pass { reader: &reader, last_stable: end, is_checkpoint: true, pace: &|_| true };
+    index.advance(pass).expect("a disk that works");
+
+    let query = Query {
+        keys: Arc::new([Bytes::from("key")].into()),
+        offsets: older..end.0,
+        order: Order::Forward,
+        inflated: Arc::new(InflatedBatches::new(0)),
+    };
+    assert!(
+        matches!(index.search(&reader, end, &query), Step::Searched { batches, .. } if batches.len() == 1)
+    );
+
+    cluster.stop(cleaned);
+    for path in cluster.clean_files(cleaned, partition()) {
+        cluster.world.hosts[cleaned].fs.remove_file(&path).expect("a file");
+    }
+    cluster.held.insert(cleaned);
+    cluster.world.start(cleaned);
+    cluster.pulses(50);
+    assert!(cluster.has(cleaned, &[older, newer]));
+
+    let step = index.search(&cluster.reader(cleaned), end, &query);
+    assert!(matches!(&step, Step::Unindexed(offsets) if *offsets == query.offsets), "{step:?}");
+}
