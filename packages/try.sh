@@ -133,7 +133,9 @@ for library in $({ ldd "$binary"; ldd "$binary-lake"; } 2>/dev/null | grep -oE '
 user=$(sed -n 's/^USER //p' "$here/Dockerfile")
 chown "$user" "$root/var/lib/caudal"
 read -r -a entry < <(sed -n 's/^ENTRYPOINT //p' "$here/Dockerfile" | tr -d '[],"')
-try "$root" "$user" "$outside:7171" "${entry[@]}"
+refusal=$(timeout 60 chroot --userspec="$user" "$root" "${entry[@]}" 2>&1) && wrong "the container starts without a cluster key"
+[[ $refusal == *'there is no cluster key'* ]] || wrong "the container does not ask for a cluster key: $refusal"
+CAUDAL_ALLOW_INSECURE=true try "$root" "$user" "$outside:7171" "${entry[@]}"
 echo "--- the same with a cluster key"
 CAUDAL_CLUSTER_KEY=$key try "$root" "$user" "$outside" "${entry[@]}" --set security.require=true \
     --seeds "$outside" --set "node.host=$outside" --set peer.listen=0.0.0.0:7172
