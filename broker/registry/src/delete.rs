@@ -13,7 +13,7 @@ use crate::view::{LATEST, View, shown};
 impl View<'_> {
     pub fn delete(&self, request: &v1::DeleteSchemasRequest) -> Decision<v1::DeleteSchemasResponse> {
         let (subject, permanent) = (request.subject.as_str(), request.permanent);
-        self.caller.require(self.to_change(Operation::Delete, subject))?;
+        self.caller.require(self.to_change(Operation::Delete, subject).right())?;
         let chosen = self.deletable(request)?;
         self.require_writable(subject)?;
         // A soft-deleted schema still resolves, so its references must not be removed.

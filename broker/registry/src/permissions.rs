@@ -1,6 +1,8 @@
 //! The subjects `T-key` and `T-value` have the ACLs of topic `T`. Other subjects have those of a topic too, unless
 //! `registry.private_subjects` is false: then any user reads them, and any producer creates them.
 
+use std::borrow::Cow;
+
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::RegistrySettings;
@@ -34,38 +36,57 @@ fn topic_of(subject: &str) -> Option<&str> {
     subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key")).filter(|topic| !topic.is_empty())
 }
 
+/// The permission that an operation on a subject needs.
+pub(crate) enum Needed<'s> {
+    Admin,
+    Topic(Operation, Cow<'s, str>),
+}
+
+impl Needed<'_> {
+    pub(crate) fn right(&self) -> Right<'_> {
+        match self {
+            Needed::Admin => Right::cluster(Operation::Alter),
+            Needed::Topic(operation, name) => Right::topic(*operation, name),
+        }
+    }
+}
+
 impl View<'_> {
     /// The permission for an operation on a subject; `None` if no topic's ACLs govern it.
-    fn right<'s>(&self, operation: Operation, subject: &'s str) -> Option<Right<'s>> {
+    fn needed<'s>(&self, operation: Operation, subject: &'s str) -> Option<Needed<'s>> {
         if let Some(topic) = topic_of(subject) {
-            return Some(Right::topic(operation, topic));
+            return Some(Needed::Topic(operation, topic.into()));
         }
         if subject.is_empty() || !self.caller.settings().has_private_subjects {
             return None;
         }
+        if self.caller.may(Needed::Admin.right()) {
+            return Some(Needed::Admin);
+        }
+
+        // A Protobuf import is named after its path, and no ACL of a topic can contain a slash.
         let topic = subject.rsplit_once('-').map(|(topic, _)| topic).filter(|topic| !topic.is_empty());
-        let admin = Right::cluster(Operation::Alter);
-        Some(if self.caller.may(admin) { admin } else { Right::topic(operation, topic.unwrap_or(subject)) })
+        Some(Needed::Topic(operation, topic.unwrap_or(subject).replace('/', ".").into()))
     }
 
     /// What a change of a subject requires.
-    pub(crate) fn to_change<'s>(&self, operation: Operation, subject: &'s str) -> Right<'s> {
-        let admin = Right::cluster(Operation::Alter);
-        self.right(operation, subject).unwrap_or_else(|| {
-            let topic = if self.caller.may(admin) { None } else { self.topic_of_record(subject) };
-            topic.map_or(admin, |topic| Right::topic(operation, topic))
+    pub(crate) fn to_change<'s>(&self, operation: Operation, subject: &'s str) -> Needed<'s> {
+        self.needed(operation, subject).unwrap_or_else(|| {
+            let is_admin = self.caller.may(Needed::Admin.right());
+            let topic = if is_admin { None } else { self.topic_of_record(subject) };
+            topic.map_or(Needed::Admin, |topic| Needed::Topic(operation, topic.into()))
         })
     }
 
     /// What a version after the first requires. One that accepts anything would turn a topic's validation off.
-    pub(crate) fn to_add_version<'s>(&self, subject: &'s str) -> Right<'s> {
+    pub(crate) fn to_add_version<'s>(&self, subject: &'s str) -> Needed<'s> {
         let is_validated = self.caller.is_validated_against(subject);
         self.to_change(if is_validated { Operation::AlterConfigs } else { Operation::Write }, subject)
     }
 
     /// Whether the caller may add a version to an existing subject. It leaves no trace in the audit log.
     pub fn may_add_version(&self, subject: &str) -> bool {
-        self.caller.may(self.to_add_version(subject))
+        self.caller.may(self.to_add_version(subject).right())
     }
 
     /// The topic of `T-NAME`, if the latest version declares the record `NAME`. The prefix alone would also give a producer of
@@ -79,17 +100,17 @@ impl View<'_> {
     }
 
     pub fn may_read(&self, subject: &str) -> bool {
-        self.right(Operation::Describe, subject).is_none_or(|right| self.caller.may(right))
+        self.needed(Operation::Describe, subject).is_none_or(|needed| self.caller.may(needed.right()))
     }
 
     pub fn require_read(&self, subject: &str) -> Result<(), Refusal> {
-        self.right(Operation::Describe, subject).map_or(Ok(()), |right| self.caller.require(right))
+        self.needed(Operation::Describe, subject).map_or(Ok(()), |needed| self.caller.require(needed.right()))
     }
 
     /// Requires the permission to register a subject's first version.
     pub(crate) fn require_create(&self, subject: &str) -> Result<(), Refusal> {
-        match self.right(Operation::Write, subject) {
-            Some(right) => self.caller.require(right),
+        match self.needed(Operation::Write, subject) {
+            Some(needed) => self.caller.require(needed.right()),
             None if self.caller.may(Right::cluster(Operation::Alter)) => Ok(()),
             None => self.caller.require_producer(),
         }

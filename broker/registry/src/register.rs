@@ -128,7 +128,7 @@ impl View<'_> {
         let subject = &request.subject;
         let last = self.state.versions(subject, true).next_back().map(|(number, _)| number);
         match last {
-            Some(_) => self.caller.require(self.to_add_version(subject))?,
+            Some(_) => self.caller.require(self.to_add_version(subject).right())?,
             None => self.require_create(subject)?,
         }
         self.require_writable(subject)?;

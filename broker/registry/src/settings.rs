@@ -111,7 +111,8 @@ impl View<'_> {
                 .or(old.normalize.filter(|_| request.compatibility.as_deref() != Some(""))),
         })?;
         let response = v1::ConfigureSchemasResponse { previous: Some(old.clone()) };
-        let right = self.to_change(Operation::AlterConfigs, subject);
+        let needed = self.to_change(Operation::AlterConfigs, subject);
+        let right = needed.right();
         // KafkaJS sets the level after its first registration, with a producer's permissions.
         let sets_level = !subject.is_empty() && request.mode.is_none() && !new.compatibility.is_empty();
         let is_in_effect = sets_level && self.inherit(new.clone()) == self.inherit(old.clone());

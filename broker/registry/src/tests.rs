@@ -37,7 +37,8 @@ impl Caller for Registry {
     }
 
     fn may(&self, right: Right<'_>) -> bool {
-        self.user.as_ref().is_none_or(|allowed| right.name == "t" && allowed.contains(&right.operation))
+        let is_own = right.name == "t" || right.name.starts_with("com.acme.");
+        self.user.as_ref().is_none_or(|allowed| is_own && allowed.contains(&right.operation))
     }
 
     fn require(&self, right: Right<'_>) -> Result<(), Refusal> {

@@ -81,7 +81,9 @@ def site(
                         "--password-stdin",
                         stdin=site.password.encode(),
                     )
-                cluster.must("access", "allow", "app", "produce", "orders*")
+                # The serializers also register subjects that are named after imports and records.
+                for names in ("orders*", "google.*", "shop.*"):
+                    cluster.must("access", "allow", "app", "produce", names)
                 cluster.must(
                     "access", "allow", "app", "consume", "orders*", "--group", "readers"
                 )

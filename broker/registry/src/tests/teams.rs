@@ -38,6 +38,14 @@ fn private_subjects_have_the_acls_of_a_topic_but_references_stay_readable() {
 }
 
 #[test]
+fn one_prefix_covers_the_record_names_and_the_imports_of_a_team() {
+    let mut registry = Registry::default();
+    become_producer(&mut registry);
+    let subjects = ["com.acme.Order", "com/acme/order.proto", "com/other/order.proto"];
+    assert_eq!(subjects.map(|it| registry.register(it, record("a"))), [Ok((1, 1)), Ok((1, 1)), Err(403)]);
+}
+
+#[test]
 fn a_subject_that_is_read_without_ids_can_only_append() {
     let mut registry = Registry { bound: "s", ..Registry::default() };
     let results =
