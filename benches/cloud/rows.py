@@ -59,7 +59,7 @@ def keyed(rate: int) -> Row:
 
     title = f"{rate:,} keyed records a second on 16 partitions, end to end"
     paced_row = light.write("zones-keyed", title, 16, arguments | {"rate": rate}, ("p50", "p99", "CPU"))
-    return replace(paced_row, place=THREE_ZONES, table="keyed records", unit_of_work="record", primer=primer)
+    return replace(paced_row, place=THREE_ZONES, table="", unit_of_work="record", primer=primer)
 
 
 def jobs(local: Row) -> Row:
@@ -80,7 +80,7 @@ def replay(name: str, partitions: int, megabytes: int) -> Row:
 def fast(readers: int, title: str, bound: float) -> Row:
     workload = partial(reads.replay_alone, readers, 960 // readers)
     alone = row(f"fast-{readers}", title, FAST_VOLUME, workload, Goal("MB/s", KAFKA, bound), Goal("MB/s", BANDWIDTH))
-    return replace(alone, systems=ON_DEFAULTS, table="the fast volume")
+    return replace(alone, systems=ON_DEFAULTS)
 
 
 LONG = replace(

@@ -74,7 +74,7 @@ def job_cost(name: str, partitions: int, workers: int) -> Row:
     """This load is too light to warm up the client, which the busier rows do."""
     title = f"{partitions} partitions, {workers} workers"
     row = jobs(f"job-cost-{name}", title, f"workers={workers} take=1", ("CPU", "jobs/s"), rate=100, partitions=partitions)
-    return replace(row, systems=(CAUDAL,), table="the cost of a job", warm_up_seconds=0)
+    return replace(row, systems=(CAUDAL,), table="", warm_up_seconds=0)
 
 
 def transactions(producers: int, title: str) -> Row:
