@@ -106,6 +106,12 @@ class Clients:
         return [sorted(output(*self.topics.kcat, "-Q", *query).splitlines()) for query in queries]
 
 
+def configure(brokers, _directory):
+    """Called before the brokers start. By default, Caudal keeps offsets for longer than any Kafka, and the dry run would not name that."""
+    for broker in brokers.brokers:
+        broker.settings.append("offset_retention=7d")
+
+
 def prepare(old, orders, changes):
     old.administer("create", "orders", 3)
     old.administer("create", "invoices", 2, "message.timestamp.type=LogAppendTime")
