@@ -118,7 +118,15 @@ def run_faults(binary: str, names: Sequence[str]) -> None:
         check_backlog(load)
 
 
+def has_preferred_coordinators(load: Workload) -> bool:
+    load.admin.run("cluster", "balance")
+    partitions = load.admin.json("cluster", "partitions", "__groups")["partitions"]
+    return all(partition["leader_node"] == partition["replicas"][0]["node_id"] for partition in partitions)
+
+
 def choose_group_of_old_coordinator(load: Workload) -> None:
+    # The upgraded broker has restarted, and would otherwise take its groups back during the test.
+    load.wait("every group is at its preferred coordinator", lambda: has_preferred_coordinators(load))
     for number in range(50):
         load.group = f"mixed-{number}"
         # The topic is still empty, so a consumer would commit nothing, and leave no group.
