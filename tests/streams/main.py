@@ -119,7 +119,6 @@ def run_faults(binary: str, names: Sequence[str]) -> None:
 
 
 def has_preferred_coordinators(load: Workload) -> bool:
-    load.admin.run("cluster", "balance")
     partitions = load.admin.json("cluster", "partitions", "__groups")["partitions"]
     return all(partition["leader_node"] == partition["replicas"][0]["node_id"] for partition in partitions)
 
