@@ -6,7 +6,7 @@ import math
 from collections import Counter
 
 from tests.faults import transaction_check
-from tests.soak import delayed_load, http_load, log_load, queue_load
+from tests.soak import delayed_load, http_load, key_load, log_load, queue_load
 
 
 def by_partition(records):
@@ -32,6 +32,7 @@ class Checks:
             "queue": (self.unfinished_tasks, view.waiting is not None),
             "deliveries": (self.deliveries, view.deliveries is not None),
             "responses": (self.responses, http_load.TOPIC in view.records),
+            "increments": (self.increments, key_load.COUNTERS in view.records),
             "follower fetching": (self.follower_fetching, view.from_followers is not None),
             "objects": (self.repairs, view.objects is not None),
         }
@@ -79,6 +80,16 @@ class Checks:
         for value in writes.required(view):
             if stored.get(writes.positions[value]) != value:
                 yield f"wrong response: {value} is not at {writes.positions[value]}"
+
+    @staticmethod
+    def increments(view):
+        """Each record of a counter directly follows the one that its writer had read."""
+        counts = Counter()
+        for record in view.records[key_load.COUNTERS]:
+            count = key_load.count_of(record.value)
+            if count != counts[record.key] + 1:
+                yield f"false condition: {record} follows the count {counts[record.key]}"
+            counts[record.key] = count
 
     @staticmethod
     def follower_fetching(view):

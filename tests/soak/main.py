@@ -23,7 +23,7 @@ from benches.cloud import models
 from tests.testbed import Broken, lifeline, wait_until
 from tests.testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
-from tests.soak import copies, delayed_load, growth, log_load, planted, slow_readers, views
+from tests.soak import copies, delayed_load, growth, key_load, log_load, planted, slow_readers, views
 from tests.soak.checks import Checks
 from tests.soak.cloud_load import KinesisLoad, PubsubLoad
 from tests.soak.faults import Faults
@@ -43,6 +43,7 @@ class Soak:
         self.site, self.began = site, time.monotonic()
         self.log, self.queue, self.delayed = log_load.LogLoad(site), QueueLoad(site), delayed_load.DelayedLoad(site)
         self.producers = [self.log, self.queue, self.delayed, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site), HttpLoad(site)]
+        self.producers.append(key_load.KeyLoad(site))
         self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
         self.topics = [*self.writes, log_load.TABLE, slow_readers.TOPIC, delayed_load.TARGET, delayed_load.WAITING, "__audit"]
         self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups, StreamGroup)]
@@ -126,7 +127,7 @@ class Soak:
         found[0].deliveries = self.delayed.deliveries
         source.deliveries = delayed_load.read_target(door, source.records)
         source.waiting = views.drain_queue(door)
-        tiered_topics = [topic for topic, writes in self.writes.items() if writes.retention == math.inf]
+        tiered_topics = [topic for topic, writes in self.writes.items() if writes.retention == math.inf and topic != key_load.COUNTERS]
         return [*found, *self.faults.sectors.views, source, copies.recover_from_bucket(self.site, tiered_topics, self.faults.deleted)]
 
     def history_violations(self, view):

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from tests.testbed import Broken
-from tests.soak import delayed_load, http_load, log_load, queue_load, sectors
+from tests.soak import delayed_load, http_load, key_load, log_load, queue_load, sectors
 
 
 def with_records(view, topic, records):
@@ -66,6 +66,11 @@ def in_responses(checks, view, _name):
         yield "wrong response", with_records(view, http_load.TOPIC, [it._replace(offset=it.offset + 1) for it in view.records[http_load.TOPIC]])
 
 
+def in_increments(_checks, view, _name):
+    if records := view.records[key_load.COUNTERS]:
+        yield "false condition", with_records(view, key_load.COUNTERS, [*records, records[-1]._replace(offset=records[-1].offset + 1)])
+
+
 def in_follower_fetching(_checks, view, _name):
     yield "only leaders", replace(view, from_followers=view.from_followers + [0] * len(view.from_followers))
 
@@ -76,7 +81,7 @@ def in_objects(_checks, view, _name):
 
 
 PLANTS = {log_load.TABLE: in_table, "transactions": in_transactions, "offsets": in_offsets, "queue": in_queue, "deliveries": in_deliveries}
-PLANTS |= {"responses": in_responses, "follower fetching": in_follower_fetching, "objects": in_objects}
+PLANTS |= {"responses": in_responses, "increments": in_increments, "follower fetching": in_follower_fetching, "objects": in_objects}
 
 
 def prove(checks, views):
