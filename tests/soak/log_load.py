@@ -66,8 +66,9 @@ class LogLoad(Workload):
     def __init__(self, site):
         super().__init__(site)
         self.writes[TOPIC] = writes = Writes()
-        site.create_tiered(TOPIC, PLAIN[-1] + 1)
-        site.door.must("topic", "create", TABLE, "-p", "2", *SMALL_SEGMENTS, *(f"--config={it}" for it in COMPACTED))
+        # These two wait for `caudal topic replicate`. The other topics gain replicas by themselves when the cluster grows.
+        site.create_tiered(TOPIC, PLAIN[-1] + 1, "-r", "1")
+        site.door.must("topic", "create", TABLE, "-p", "2", "-r", "1", *SMALL_SEGMENTS, *(f"--config={it}" for it in COMPACTED))
         self.history = History(site.directory / "history", writes)
         self.producer = clients.Producer(site.door, self.history, PLAIN, per_second=100, timeout="60s", options=("--delivery-timeout", "10m"))
         site.stack.callback(self.producer.kill)

@@ -163,5 +163,5 @@ class Site:
             return None
         return next(float(line.split()[-1]) for line in lines if line.startswith("caudal_remote_cache_bytes")) / 2**20
 
-    def create_tiered(self, topic, partitions):
-        self.door.must("topic", "create", topic, "-p", str(partitions), *TIERED, *SMALL_SEGMENTS)
+    def create_tiered(self, topic, partitions, *options):
+        self.door.must("topic", "create", topic, "-p", str(partitions), *TIERED, *SMALL_SEGMENTS, *options)
