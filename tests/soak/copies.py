@@ -48,7 +48,8 @@ class Readers(Workload):
 
     def scan(self):
         partition = str(random.randrange(log_load.PLAIN[0]))
-        code, out, error = self.site.door.run("consume", log_load.TOPIC, "-p", partition, "-e", *views.FORMAT, "--timeout", "60s")
+        # Faults can keep a transaction open for longer than the default of `--wait`.
+        code, out, error = self.site.door.run("consume", log_load.TOPIC, "-p", partition, "-e", *views.FORMAT, "--timeout", "60s", "--wait", "3m")
         # A command that starts while all brokers are down fails at once. One that has begun to read must finish.
         if code == tiered.UNAVAILABLE and not out and "cannot connect to any of" in error:
             print(f"a cold read did not start: {error.strip()}", flush=True)
