@@ -7,6 +7,9 @@ both releases, and live through all rounds. In a round each broker is stopped, o
 binary, until all are new, and then until all are old. Between two of them topics are made, changed and removed, and a member
 is killed. Nobody gets an error, and nothing is lost. Needs no root.
 
+`caudal cluster upgrade` must activate nothing while a broker of the release runs. After the last round, all brokers are upgraded
+again, that command activates today's format level under the same load, and each broker restarts once more.
+
 The release founds the cluster, because one that only today's brokers found starts at a format level that the release may not support.
 
 `released.py` describes where the release's binary comes from.
@@ -19,12 +22,13 @@ import re
 import sys
 import tempfile
 
-from tests.testbed import PATIENCE, Broken, Cluster, in_folder, lifeline
+from tests.testbed import PATIENCE, Broken, Cluster, Remote, in_folder, lifeline
 from tests.faults import clients, released, seeded
 from tests.faults.clients import finish
 from tests.faults.group import Group, Sheet
 
 PARTITIONS, MEMBERS = 6, 3
+RELEASED_LEVEL, NEWEST_LEVEL = 4, 5
 
 # New topics take these settings in turn. The release must support each.
 TOPIC_SETTINGS = ("durability=synced", "durability=memory", "cleanup.policy=compact", "schema.encoding=json")
@@ -35,10 +39,11 @@ unusable = released.unusable
 class Mixed(Cluster):
     """Every second client is of the other release."""
 
-    def __init__(self, brokers, binaries):
+    def __init__(self, brokers, old, new):
         super().__init__(brokers)
         self.topic_settings = itertools.cycle(TOPIC_SETTINGS)
-        self.binaries = itertools.cycle(binaries)
+        self.old, self.new = old, new
+        self.binaries = itertools.cycle((old, new))
 
     def caudal(self, *arguments, **more):
         self.binary = next(self.binaries)
@@ -70,6 +75,29 @@ def manage(cluster, number):
     must("topic", "delete", topic, "--yes")
 
 
+def levels(cluster):
+    """The format levels that the brokers report as active."""
+    return {Remote(cluster.new, broker.address).json("cluster", "info")["format_level"] for broker in cluster.brokers}
+
+
+def expect_level(cluster, level):
+    if (found := levels(cluster)) != {level}:
+        raise Broken(f"format level {level} must be active, but the brokers report {found}\n{cluster.tail()}")
+
+
+def activate_too_early(cluster):
+    """Today's controller rejects the command. The release's has no higher level, and reports that its own is active."""
+    Remote(cluster.new, cluster.address).run("cluster", "upgrade", "--yes")
+    expect_level(cluster, RELEASED_LEVEL)
+
+
+def activate(cluster):
+    """Until now, a rollback must have been possible."""
+    expect_level(cluster, RELEASED_LEVEL)
+    Remote(cluster.new, cluster.address).must("--timeout", f"{PATIENCE}s", "cluster", "upgrade", "--yes")
+    cluster.wait_until(f"every broker uses format level {NEWEST_LEVEL}", lambda: levels(cluster) == {NEWEST_LEVEL})
+
+
 def turn(cluster, group, producers, binary, numbers):
     """All brokers to this binary, one after the other."""
     for broker in random.sample(cluster.brokers, len(cluster.brokers)):
@@ -77,6 +105,8 @@ def turn(cluster, group, producers, binary, numbers):
         clients.wait_for_more_acks(cluster, producers, 50)
         cluster.wait_until_well()
         manage(cluster, next(numbers))
+        if any(one.binary == cluster.old for one in cluster.brokers):
+            activate_too_early(cluster)
     for member in group.take_some((1,)):
         member.kill()
     group.fill()
@@ -106,6 +136,10 @@ def run(cluster, history, sheet, count, old, new):
                 print(f"round {number + 1}/{count}: all brokers are {name}", flush=True)
         # What was written under both is read by today's.
         turn(cluster, group, producers, new, numbers)
+        activate(cluster)
+        clients.wait_for_more_acks(cluster, producers, 50)
+        turn(cluster, group, producers, new, numbers)
+        expect_level(cluster, NEWEST_LEVEL)
         finish(cluster, producers, [reader, group], history)
     finally:
         group.close()
@@ -120,7 +154,7 @@ def main():
     old = released.binary()
     with tempfile.TemporaryDirectory(prefix="caudal-upgrade-") as folder:
         history, sheet = clients.History(os.path.join(folder, "history")), Sheet(os.path.join(folder, "sheet"))
-        cluster = Mixed(in_folder(old, folder, 3).brokers, (old, new))
+        cluster = Mixed(in_folder(old, folder, 3).brokers, old, new)
         try:
             acked = run(cluster, history, sheet, count, old, new)
         finally:
@@ -130,7 +164,7 @@ def main():
     print(said)
     if code != 0 or logged:
         sys.exit(f"FAILED: whoever upgrades brokers of release {released.VERSION} meets this:\n{''.join(logged) or said}")
-    print(f"upgrade: {count} times from {released.VERSION} to today's and back, {acked} records acknowledged, none lost, no error")
+    print(f"upgrade: {count} times from {released.VERSION} to today's and back, then level {NEWEST_LEVEL}; {acked} records acknowledged, none lost, no error")
 
 
 if __name__ == "__main__":
