@@ -25,16 +25,26 @@ fn below_floor() -> Vec<Release> {
     commits.map(find).into()
 }
 
-/// Whether release 0.3.0 refuses the data directory.
-fn has_newest_format(broker: &Broker) -> bool {
-    fs::read_to_string(broker.data().join("identity")).unwrap().contains("format 3\n")
+fn has_format(broker: &Broker, format: u32) -> bool {
+    fs::read_to_string(broker.data().join("identity")).unwrap().contains(&format!("format {format}\n"))
+}
+
+/// Whether release 0.3.0 refuses the data directory, and 0.8.0 accepts it.
+fn has_floor_format(broker: &Broker) -> bool {
+    has_format(broker, 3)
+}
+
+/// Release 0.8.0 refuses the data directory from then on.
+#[track_caller]
+fn await_newest_format(broker: &Broker) {
+    wait::until("the directory has the newest format", || wait::equal(has_format(broker, 4), true));
 }
 
 /// A broker that is ready has reached the floor.
 #[track_caller]
 fn assert_floor(broker: &Broker) {
     assert_eq!(broker.json("cluster info")["format_level"], 4);
-    assert!(has_newest_format(broker));
+    assert!(has_floor_format(broker));
 }
 
 /// Kills the brokers, and gives them the data of the release again.
@@ -50,7 +60,8 @@ fn a_new_cluster_starts_at_the_newest_level() {
         let cluster = Fixture::new().without_waiting().cluster(count);
         for broker in &cluster.brokers {
             assert_eq!(broker.json("cluster info")["format_level"], 5);
-            assert!(has_newest_format(broker) && !broker.log().contains(ACTIVATION));
+            await_newest_format(broker);
+            assert!(!broker.log().contains(ACTIVATION));
         }
         let expected = json!({"previous_format_level": 5, "format_level": 5, "dry_run": false});
         assert_eq!(cluster.json("cluster upgrade"), expected);
@@ -84,6 +95,7 @@ fn jobs_are_postponed_only_after_the_upgrade_to_level_5() {
     assert_floor(broker);
 
     broker.ok("cluster upgrade --yes");
+    await_newest_format(broker);
     broker.input("b\n").ok("produce early -H deliver-at=+1d");
     broker.input("c\n").ok("produce early");
     assert_eq!(broker.ok("consume --queue early -n 1"), "c\n");
@@ -207,7 +219,7 @@ async fn a_broker_exits_and_keeps_the_format_while_an_older_one_runs_below_the_f
             log.contains("node 3 is running an older release") && log.contains("stop all brokers"),
             "{log}"
         );
-        assert!(!upgraded.iter().any(has_newest_format));
+        assert!(!upgraded.iter().any(has_floor_format));
 
         brokers.kill();
         older.abort();
@@ -231,7 +243,7 @@ fn the_journal_is_used_only_after_older_releases_are_locked_out() {
     let records: String = (0..8).map(|partition| format!("{partition} value\n")).collect();
     let write = || (0..3).for_each(|_| drop(broker.input(&records).ok(("produce wide -f", [r"%p %v\n"]))));
     write();
-    assert!(!has_newest_format(broker) && !data.join("journal.a").exists());
+    assert!(!has_floor_format(broker) && !data.join("journal.a").exists());
 
     fs::remove_dir(obstacle).unwrap();
     wait::until("the journal has records", || {
@@ -241,5 +253,5 @@ fn the_journal_is_used_only_after_older_releases_are_locked_out() {
         wait::that(sizes, |sizes| *sizes != [0, 0])
     });
     let [identity, copy] = ["identity", "identity.copy"].map(|name| fs::read(data.join(name)).unwrap());
-    assert!(has_newest_format(broker) && identity == copy);
+    assert!(has_floor_format(broker) && identity == copy);
 }

@@ -14,7 +14,7 @@ use crate::paths;
 pub(super) const FIRST_FORMAT: u32 = 1;
 
 /// The newest format that this release reads.
-pub(super) const FORMAT: u32 = 3;
+pub(super) const FORMAT: u32 = 4;
 
 /// The largest identity file that is read.
 const BYTES_MAX: u64 = 64 * 1024;

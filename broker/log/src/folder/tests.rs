@@ -157,10 +157,10 @@ fn a_folder_that_is_taken_away_is_missed() {
 fn another_format_is_named() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()).unwrap());
-    rewrite(dir.path(), "format 1", "format 4");
+    rewrite(dir.path(), "format 1", "format 5");
     let error = open(dir.path()).unwrap_err();
-    assert!(matches!(error, FolderError::Version { found: 4, .. }), "{error}");
-    assert!(error.to_string().contains("has format 4, but this broker reads formats up to 3"), "{error}");
+    assert!(matches!(error, FolderError::Version { found: 5, .. }), "{error}");
+    assert!(error.to_string().contains("has format 5, but this broker reads formats up to 4"), "{error}");
 }
 
 #[test]

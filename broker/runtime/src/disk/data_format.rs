@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use caudal_broker_log::raise_format;
-use caudal_broker_state::FLOOR_LEVEL;
+use caudal_broker_state::{FLOOR_LEVEL, LEVEL};
 use tokio::time::sleep;
 
 use super::journaling::JournalPermit;
@@ -13,7 +13,9 @@ use crate::limits::{SECOND_TICKS, TICK_MS};
 use crate::views::Views;
 
 /// The levels that change the format of the data directory, each with that format.
-const FORMATS: [(u32, u32); 1] = [(FLOOR_LEVEL, JOURNAL_FORMAT)];
+const FORMATS: [(u32, u32); 2] = [(FLOOR_LEVEL, JOURNAL_FORMAT), (5, 4)];
+
+const _: () = assert!(FORMATS[FORMATS.len() - 1].0 == LEVEL, "a new level needs a new format");
 
 /// Every release that accepts this format replays the journal.
 const JOURNAL_FORMAT: u32 = 3;
