@@ -19,6 +19,7 @@ import itertools
 import os
 import random
 import re
+import subprocess
 import sys
 import tempfile
 
@@ -86,8 +87,12 @@ def expect_level(cluster, level):
 
 
 def activate_too_early(cluster):
-    """Today's controller rejects the command. The release's has no higher level, and reports that its own is active."""
-    Remote(cluster.new, cluster.address).run("cluster", "upgrade", "--yes")
+    """The command must fail in a mixed cluster, whichever broker gets it."""
+    is_mixed = any(broker.binary == cluster.new for broker in cluster.brokers)
+    for broker in cluster.brokers:
+        code, out, error = Remote(cluster.new, broker.address).run("cluster", "upgrade", "--yes")
+        if is_mixed and (code != 1 or "older release" not in error):
+            raise Broken(f"caudal cluster upgrade exited with {code} in a mixed cluster: {out.decode()}{error}")
     expect_level(cluster, RELEASED_LEVEL)
 
 
@@ -96,6 +101,16 @@ def activate(cluster):
     expect_level(cluster, RELEASED_LEVEL)
     Remote(cluster.new, cluster.address).must("--timeout", f"{PATIENCE}s", "cluster", "upgrade", "--yes")
     cluster.wait_until(f"every broker uses format level {NEWEST_LEVEL}", lambda: levels(cluster) == {NEWEST_LEVEL})
+
+
+def expect_refusal(cluster):
+    """The release must not touch a data directory of the newest level."""
+    broker = cluster.brokers[0]
+    broker.stop()
+    done = subprocess.run([cluster.old, *broker.command()[1:]], capture_output=True, text=True, timeout=PATIENCE)
+    if done.returncode == 0 or "reads formats up to" not in done.stderr:
+        raise Broken(f"the release did not refuse the data directory, and exited with {done.returncode}: {done.stderr}")
+    broker.start()
 
 
 def turn(cluster, group, producers, binary, numbers):
@@ -140,6 +155,7 @@ def run(cluster, history, sheet, count, old, new):
         clients.wait_for_more_acks(cluster, producers, 50)
         turn(cluster, group, producers, new, numbers)
         expect_level(cluster, NEWEST_LEVEL)
+        expect_refusal(cluster)
         finish(cluster, producers, [reader, group], history)
     finally:
         group.close()

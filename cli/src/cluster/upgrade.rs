@@ -1,7 +1,7 @@
 //! `caudal cluster upgrade`.
 
 use caudal_client::administration::RunMode;
-use caudal_client::administration::cluster::FormatLevel;
+use caudal_client::administration::cluster::{FormatLevel, NodeState};
 use serde::Serialize;
 
 use super::topic_partition::numbers;
@@ -37,11 +37,27 @@ struct Document {
     dry_run: bool,
 }
 
+/// A broker that has not been upgraded knows no higher level, and so responds that there is nothing to do.
+fn reject_unfinished_upgrade(nodes: &[NodeState], active: u32) -> Result<(), Failure> {
+    let (upgraded, older): (Vec<_>, Vec<_>) =
+        nodes.iter().partition(|node| node.supported_format_level > Some(active));
+    if upgraded.is_empty() {
+        return Ok(());
+    }
+
+    let older: Vec<i32> = older.iter().map(|node| node.node_id).collect();
+    Err(Failure::refused(format!(
+        "format level {active} stays active, because nodes {} run an older release: upgrade them, and try again",
+        numbers(&older)
+    )))
+}
+
 pub(super) async fn run(context: &Context, Args { without, dry_run, yes }: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let FormatLevel { active, supported, .. } =
         admin.upgrade_cluster_without(&without, RunMode::ValidateOnly).await?;
     let outcome = if active == supported {
+        reject_unfinished_upgrade(&admin.describe_cluster().await?.nodes, active)?;
         format!("format level {active} is already active")
     } else if dry_run {
         format!("would raise the format level from {active} to {supported}")
