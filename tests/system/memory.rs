@@ -17,10 +17,12 @@ use caudal_tests::batches::batch;
 use caudal_tests::beside::own_memory;
 use caudal_tests::compaction::EAGER;
 use caudal_tests::hostile::call;
-use caudal_tests::http::scrape;
+use caudal_tests::http::{scrape, wait_for_metric};
 use caudal_tests::{kinesis, pubsub};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 
 use self::loads::{Load, PARTITIONS};
@@ -160,11 +162,44 @@ async fn greedy_clients_stay_below_the_memory_of_32_shards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_ordinary_write_passes_while_large_requests_fill_the_broker() {
+    const HELD_BYTES: usize = 12 << 20;
+    let stage = Stage::with(&["memory_bytes=256MiB", "stall_timeout_ms=3600000"]).await;
+    stage.api.create("plain", 1, &[LARGE_BATCHES]).await;
+
+    // Three clients each leave out the last byte of a request.
+    let head = format!(
+        "POST /v1/topics/plain/records HTTP/1.1\r\nHost: localhost\r\n\
+         Content-Type: application/x-ndjson\r\nContent-Length: {}\r\n\r\n",
+        HELD_BYTES + 1
+    );
+    let request = [head.as_bytes(), &vec![b' '; HELD_BYTES]].concat();
+    let mut stalled = Vec::new();
+    for host in 2..5 {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, host], 0).into()).unwrap();
+        let mut connection = socket.connect(stage.address().parse().unwrap()).await.unwrap();
+        connection.write_all(&request).await.unwrap();
+        stalled.push(connection);
+    }
+    let used = r#"caudal_budget_used{budget="broker_request_bytes"}"#;
+    wait_for_metric(&stage, used, Some((3 * HELD_BYTES) as f64));
+
+    stage.api.send_batch("plain", 0, batch(&[&vec![7; 900_000]], Codec::None)).await.unwrap();
+    let large = call(&stage, "/caudal.v1.ProduceService/Produce", unknown_field(3 << 20)).await;
+    assert_eq!(large.code(), tonic::Code::ResourceExhausted, "{large}");
+}
+
+fn unknown_field(bytes: usize) -> Vec<u8> {
+    let mut message = Vec::new();
+    prost::encoding::bytes::encode(15, &vec![0; bytes], &mut message);
+    message
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_can_never_fit_names_the_setting() {
     let stage = Stage::with(&["memory_bytes=256MiB"]).await;
-    // One unknown field of 40 MiB.
-    let message = [&[0x7a, 0x80, 0x80, 0x80, 0x14][..], &vec![0; 40 << 20]].concat();
-    let status = call(&stage, "/caudal.v1.ProduceService/Produce", message).await;
+    let status = call(&stage, "/caudal.v1.ProduceService/Produce", unknown_field(40 << 20)).await;
     assert_eq!(status.code(), tonic::Code::InvalidArgument, "{status}");
     assert!(status.message().contains("memory_bytes"), "{status}");
 }

@@ -254,7 +254,7 @@ pub const INCOMPLETE_BYTES_PER_CLIENT_MAX: usize = 160 * 1024 * 1024;
 /// one still fits.
 pub const INCOMPLETE_BYTES_TOGETHER: usize = 60 * 1024 * 1024;
 
-/// A reserve for messages of which at most [`SHORT_MESSAGE_BYTES`] have arrived. Other clients at the same address may have
+/// A reserve for messages of at most [`SHORT_MESSAGE_BYTES`]. Other clients at the same address may have
 /// used up the rest, and heartbeats of group members must get through.
 pub const INCOMPLETE_BYTES_FOR_SHORT: usize = 16 * 1024 * 1024;
 
@@ -267,7 +267,7 @@ pub const REQUEST_BYTES_PER_CLIENT_MIN: usize = 30 * 1024 * 1024;
 /// The largest request that may use a reserve. By default, producers send about 1 MiB at most.
 pub const ORDINARY_REQUEST_BYTES: usize = 2 * 1024 * 1024;
 
-/// How far such requests may exceed [`INCOMPLETE_BYTES_PER_CLIENT_MAX`], so that larger ones are throttled first.
+/// How far such requests may exceed the limits of their client, shard and broker, so that larger ones are throttled first.
 pub const INCOMPLETE_BYTES_FOR_ORDINARY: usize = 32 * 1024 * 1024;
 
 /// The reserve for such Kafka requests of one client. Each takes its whole size at once, so it never waits for another one.

@@ -34,9 +34,9 @@ pub struct Sizes {
     /// The part of a client's requests that may be incomplete.
     pub incomplete_per_client: usize,
     pub incomplete_per_shard: usize,
-    /// How far ordinary requests may exceed a client's limits.
+    /// How far ordinary requests may exceed all limits.
     pub extra_for_ordinary: usize,
-    /// How far short requests may exceed all limits.
+    /// How far short requests may exceed even that.
     pub extra_for_short: usize,
     /// Unanswered batches of all Kafka connections and produce streams.
     pub writes: usize,

@@ -119,7 +119,8 @@ impl Measured {
         }
         // The decoder reuses the buffer of the last message, whose pages are in memory before they are filled.
         let Framing { partial, missing, last, .. } = self.framing;
-        self.slot.holds(partial.max(last.min(partial + missing)))?;
+        let whole = partial + missing;
+        self.slot.receives(partial.max(last.min(whole)), whole)?;
         self.slot.serves(self.framing.served)
     }
 }

@@ -33,14 +33,17 @@ pub async fn read(
 ) -> Result<Vec<u8>, BodyError> {
     let mut bytes = Vec::new();
     loop {
-        if body.size_hint().lower().saturating_add(bytes.len() as u64) > max as u64 {
+        let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        let whole = announced.saturating_add(bytes.len());
+        if whole > max {
             return Err(BodyError::TooLarge { max });
         }
         progress.expects();
         let Some(frame) = body.frame().await else { break };
         progress.asked(Waker::noop());
         if let Some(data) = frame?.data_ref() {
-            slot.holds(bytes.len() + data.len())?;
+            let arrived = bytes.len() + data.len();
+            slot.receives(arrived, whole.max(arrived))?;
             bytes.extend_from_slice(data);
         }
     }

@@ -8,7 +8,6 @@ use caudal_broker_runtime::pacing::outstanding::Outstanding;
 use super::{RequestSlot, have_room};
 use crate::budget::ABOVE_QUOTA;
 use crate::budget::clients::ReadPermit;
-use crate::budget::sizes::Limit;
 use crate::errors::invalid;
 use crate::limits;
 
@@ -71,7 +70,36 @@ impl RequestSlot {
     /// `Throttled`: the user, the client, the shard or the broker has too many such bytes. `InvalidArgument`: this request alone has.
     pub fn holds(&self, partial: usize) -> Result<(), Refusal> {
         self.holds_admitted(partial)?;
-        if partial == 0 { Ok(()) } else { self.check_shares(partial) }
+        if partial == 0 { Ok(()) } else { self.check_shares(self.extra(partial)) }
+    }
+
+    /// The same for a message that has announced a size of `whole` bytes, which decides how far it may exceed the limits.
+    ///
+    /// When the broker's memory runs out, an ordinary message takes its whole size at once and is then completed. Otherwise
+    /// many of them would each receive a part, and all be throttled.
+    ///
+    /// # Errors
+    /// As [`RequestSlot::holds`].
+    pub fn receives(&self, partial: usize, whole: usize) -> Result<(), Refusal> {
+        let is_scarce = self.slots.requests.bytes() + whole > self.slots.clients.sizes.requests.broker;
+        let mut bytes = partial;
+        let before = self.update(|held| {
+            if whole <= limits::ORDINARY_REQUEST_BYTES && (is_scarce || held.partial >= whole) {
+                bytes = whole;
+            }
+            Held { partial: bytes, ..held }
+        });
+        if bytes <= before.partial {
+            return Ok(());
+        }
+
+        let extra = self.extra(whole);
+        let checked = self.check_incomplete(bytes, extra).and_then(|()| self.check_shares(extra));
+        if checked.is_err() {
+            // The rest will not be read.
+            self.update(|held| Held { partial, ..held });
+        }
+        checked
     }
 
     /// The same for a request that waits in [`RequestSlot::may_grow`], which keeps its client within its share.
@@ -80,18 +108,7 @@ impl RequestSlot {
     /// As [`RequestSlot::holds`].
     pub fn holds_admitted(&self, partial: usize) -> Result<(), Refusal> {
         self.update(|held| Held { partial, ..held });
-        if partial == 0 {
-            return Ok(());
-        }
-        self.check_broker(partial)?;
-        let sizes = &self.slots.clients.sizes;
-        let extra = self.extra(partial);
-        if self.share.partial.bytes() > sizes.incomplete_per_client + extra.client
-            || self.slots.meter.partial_bytes.bytes() > sizes.incomplete_per_shard + extra.broker
-        {
-            return Err(NO_MEMORY);
-        }
-        Ok(())
+        if partial == 0 { Ok(()) } else { self.check_incomplete(partial, self.extra(partial)) }
     }
 
     /// Sets the memory of a complete request that has no response yet.
@@ -173,17 +190,29 @@ impl RequestSlot {
 
     /// Checks the memory of all requests, after this one has grown to `bytes`.
     fn check(&self, bytes: usize) -> Result<(), Refusal> {
-        self.check_broker(bytes)?;
-        self.check_shares(bytes)
+        let extra = self.extra(bytes);
+        self.check_broker(bytes, extra)?;
+        self.check_shares(extra)
     }
 
-    fn check_shares(&self, bytes: usize) -> Result<(), Refusal> {
+    fn check_incomplete(&self, bytes: usize, extra: usize) -> Result<(), Refusal> {
+        self.check_broker(bytes, extra)?;
+        let sizes = &self.slots.clients.sizes;
+        if self.share.partial.bytes() > sizes.incomplete_per_client + extra
+            || self.slots.meter.partial_bytes.bytes() > sizes.incomplete_per_shard + extra
+        {
+            return Err(NO_MEMORY);
+        }
+        Ok(())
+    }
+
+    fn check_shares(&self, extra: usize) -> Result<(), Refusal> {
         self.memory.lock().check_user()?;
         let of_client = &self.share.request_bytes;
-        if of_client.bytes() > of_client.limit() + self.extra(bytes).client { Err(NO_MEMORY) } else { Ok(()) }
+        if of_client.bytes() > of_client.limit() + extra { Err(NO_MEMORY) } else { Ok(()) }
     }
 
-    fn check_broker(&self, bytes: usize) -> Result<(), Refusal> {
+    fn check_broker(&self, bytes: usize, extra: usize) -> Result<(), Refusal> {
         let sizes = &self.slots.clients.sizes;
         if bytes > sizes.largest_request {
             let why = format!(
@@ -193,18 +222,17 @@ impl RequestSlot {
             );
             return Err(invalid("request", why));
         }
-        let extra = self.extra(bytes);
         // Requests that were already arriving when the budget for writes filled up have overrun it.
         let of_broker = self.slots.requests.bytes() + self.slots.writes.bytes().saturating_sub(sizes.writes);
-        if of_broker > sizes.requests.broker + extra.broker { Err(NO_MEMORY) } else { Ok(()) }
+        if of_broker > sizes.requests.broker + extra { Err(NO_MEMORY) } else { Ok(()) }
     }
 
     /// How far a request of this size may exceed the limits, so that larger ones are throttled first.
-    fn extra(&self, bytes: usize) -> Limit {
+    fn extra(&self, bytes: usize) -> usize {
         let sizes = &self.slots.clients.sizes;
         let short = if bytes <= limits::SHORT_MESSAGE_BYTES { sizes.extra_for_short } else { 0 };
         let ordinary = if bytes <= limits::ORDINARY_REQUEST_BYTES { sizes.extra_for_ordinary } else { 0 };
-        Limit { client: short + ordinary, broker: short }
+        short + ordinary
     }
 }
 
@@ -262,7 +290,37 @@ mod tests {
         assert_eq!(full.len(), limits::INCOMPLETE_BYTES_MAX / (2 * half));
         let [last, other] = [251, 252].map(|host| slots.take(&origin(host)).unwrap());
         last.holds(limits::INCOMPLETE_BYTES_MAX % (2 * half)).unwrap();
-        assert!(other.holds(short + 1).is_err() && other.holds(short).is_ok(), "the shard has a reserve too");
+        assert!(other.holds(ordinary + 1).is_err() && other.holds(ordinary).is_ok(), "the shard has one too");
+        assert!(last.holds(last.request_bytes() + limits::INCOMPLETE_BYTES_FOR_ORDINARY).is_err());
+        assert!(other.holds(short + 1).is_err() && other.holds(short).is_ok());
+    }
+
+    #[test]
+    fn ordinary_messages_are_completed_while_large_ones_fill_the_broker() {
+        let [shard, _] = small_shards();
+        let take = |host| shard.take(&origin(host)).unwrap();
+        let half = shard.clients.sizes.requests.broker / 2;
+        let stalled = [take(1), take(2)];
+        stalled.iter().for_each(|slot| slot.receives(half, half + 1).unwrap());
+
+        // The beginning of a large message does not count as a short one.
+        assert!(take(3).receives(1000, limits::ORDINARY_REQUEST_BYTES + 1).is_err());
+
+        // Of a hundred that arrive together, those that fit into the extra 3 MiB are admitted.
+        let whole = 1 << 20;
+        let mut arriving: Vec<_> = (10..110).map(take).collect();
+        arriving.retain(|slot| slot.receives(1000, whole).is_ok());
+        assert_eq!(arriving.len(), 3);
+        assert!(take(4).receives(100, 200).is_ok(), "members of groups are heard");
+
+        // They are completed even if a Kafka request with a permit has grown meanwhile.
+        assert!(stalled[0].holds_admitted(half + (8 << 20)).is_err());
+        assert!(arriving.iter().all(|slot| slot.receives(whole - 1, whole).is_ok()));
+
+        drop((stalled, arriving));
+        let alone = take(5);
+        alone.receives(1000, whole).unwrap();
+        assert_eq!(alone.request_bytes(), 1000, "with enough memory, only what has arrived counts");
     }
 
     #[tokio::test]

@@ -32,12 +32,14 @@ pub(super) async fn read(
     let mut bytes = Vec::new();
     loop {
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-        check_count("request size in bytes", announced.saturating_add(bytes.len()), bytes_max)?;
+        let whole = announced.saturating_add(bytes.len());
+        check_count("request size in bytes", whole, bytes_max)?;
         progress.expects();
         let Some(frame) = next_frame(body).await else { break };
         progress.asked(Waker::noop());
         if let Some(data) = frame.map_err(|_| invalid("request", "its body is incomplete"))?.data_ref() {
-            slot.holds(bytes.len() + data.len())?;
+            let arrived = bytes.len() + data.len();
+            slot.receives(arrived, whole.max(arrived))?;
             bytes.extend_from_slice(data);
         }
     }
