@@ -23,6 +23,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpSocket;
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use self::loads::{Load, PARTITIONS};
@@ -31,6 +32,9 @@ use self::usage::{Peak, Sockets};
 const LARGE_BATCHES: (&str, &str) = ("max.message.bytes", "16777216");
 
 const LISTENERS: [&str; 4] = ["grpc", "kafka", "kinesis", "registry"];
+
+/// Each greedy test saturates the processor. Beside 32 busy shards, a broker with two would get almost none of it.
+static PROCESSOR: Mutex<()> = Mutex::const_new(());
 
 /// Also lets this process open thousands of connections.
 fn all_listeners() -> Fixture {
@@ -109,6 +113,7 @@ fn assert_within(memory_mib: u64, load: &str, peak: &Peak) {
 
 /// The loads have about 600 connections.
 async fn stays_below(memory_mib: u64, shards: u32) {
+    let _turn = PROCESSOR.lock().await;
     let stage = stage(memory_mib, shards, "stall_timeout_ms=3000").await;
     let loads = loads::all(&stage);
     // Together the loads delay each other, so the full form also runs each alone.
@@ -142,6 +147,7 @@ async fn greedy_clients_stay_below_the_least_memory() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_senders_and_greedy_producers_fit_the_smallest_container() {
+    let _turn = PROCESSOR.lock().await;
     let count = size(300, 1000);
     let stage = stage(256, 2, "stall_timeout_ms=30000").await;
     let _idle = connections::idle_senders(&stage, "grpc", false, size(30, 1000)).await;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_harness::suite::size;
 use caudal_harness::{Broker, wait};
 use caudal_kafka::Output;
 use caudal_proto::batch::{Builder, Codec};
@@ -114,8 +115,9 @@ fn grpc(largest: &Bytes, compressed: &Bytes) -> Vec<Load> {
     let message = v1::ProduceRequest { acks: 0, items: vec![item] }.encode_to_vec().into();
     let produce = Action::Calls { path: "/caudal.v1.ProduceService/Produce", message };
 
+    // In both forms, all connections together open more than twice the streams that a broker with 1 GiB allows.
     let mut idle = Said::hello();
-    for _ in 0..1000 {
+    for _ in 0..size(200, 1000) {
         idle.call("/caudal.v1.ProduceService/ProduceStream");
     }
     let stalls = |said: Said| Action::Stalls { listener: "grpc", bytes: said.with_preface().into() };
