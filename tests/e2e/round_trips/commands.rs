@@ -55,12 +55,17 @@ const TOPICS: &[&str] = &[
 ];
 
 /// The topic `jobs`, the groups `g#` and the subjects `s#` exist.
+///
+/// Only one queue has the wide dead letter topic. A list counts each queue's letters in each partition of it, which would be
+/// N times N counts.
 const READERS: &[&str] = &[
     "group list",
     "group list --topic jobs",
     "group describe g#",
     "topic create dead -p N",
-    "topic apply - < [[queue]]\nname = 'q#'\ntopics = ['jobs']\ndead-letter-topic = 'dead'\n",
+    "topic create failed",
+    "topic apply - < [[queue]]\nname = 'q#'\ntopics = ['jobs']\ndead-letter-topic = 'failed'\n",
+    "queue alter q0 --dead-letter-topic dead",
     "queue list",
     "topic describe jobs",
     "queue dead-letters q0",
