@@ -20,6 +20,7 @@ mod same_shard;
 mod schedule;
 mod session;
 mod sharing;
+mod start_offsets;
 mod streams;
 mod subscription;
 mod task;

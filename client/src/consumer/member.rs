@@ -15,7 +15,8 @@ use wire::consumer_session_response::Message as Word;
 
 use super::buffer::{Key, Shared};
 use super::session::{self, Session};
-use super::sharing::{Given, Parting, StartOffsets};
+use super::sharing::{Given, Parting};
+use super::start_offsets::StartOffsets;
 use crate::client::Client;
 use crate::clock;
 use crate::config::ERROR_PAUSE;
@@ -30,7 +31,7 @@ const IDLE: Duration = Duration::from_secs(60);
 pub(super) enum Job {
     Found(Result<String, Error>),
     Opened(Box<Result<Session, Error>>),
-    Begun(StartOffsets),
+    Begun(Vec<StartOffsets>),
     SubscriptionChecked,
 }
 

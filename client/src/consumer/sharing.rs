@@ -11,11 +11,11 @@ use wire::consumer_session_request::Message;
 
 use super::buffer::Key;
 use super::member::{Job, Member};
+use super::start_offsets::{self, StartOffsets};
 use super::unmatched;
 use crate::clock;
 use crate::config::{BACKOFF_MAX, GOODBYE_PATIENCE};
 use crate::error::{Error, ErrorKind};
-use crate::offsets;
 use crate::topic::TopicId;
 use crate::topic_wire::topic_id;
 
@@ -26,13 +26,6 @@ pub(super) struct Given {
     committed: Option<i64>,
     /// The first offset, if nothing is committed; known after it was looked up.
     begin: Option<i64>,
-}
-
-/// The first offsets of partitions of one topic for which nothing is committed.
-pub(super) struct StartOffsets {
-    topic: Arc<str>,
-    partitions: Vec<i32>,
-    offsets: Result<BTreeMap<i32, Result<i64, Error>>, Error>,
 }
 
 /// A member that is leaving.
@@ -150,59 +143,65 @@ impl Member {
         }
         if self.begin_at.is_none_or(|at| at <= now) {
             self.begin_at = None;
-            for (topic, partitions) in unknown {
-                self.beginning.extend(partitions.iter().map(|&partition| (topic.clone(), partition)));
-                let (client, begin, isolation) =
-                    (self.client.clone(), self.config.begin, self.shared.isolation);
-                self.jobs.spawn(async move {
-                    let offsets = offsets::each_start(
-                        &client,
-                        &topic,
-                        None,
-                        &partitions,
-                        begin,
-                        isolation,
-                        BACKOFF_MAX,
-                    )
-                    .await;
-                    Job::Begun(StartOffsets { topic, partitions, offsets })
-                });
+            if !unknown.is_empty() {
+                self.look_up_starts(unknown);
             }
         }
     }
 
+    fn look_up_starts(&mut self, wanted: BTreeMap<Arc<str>, Vec<i32>>) {
+        for (topic, partitions) in &wanted {
+            self.beginning.extend(partitions.iter().map(|&partition| (topic.clone(), partition)));
+        }
+
+        let client = self.client.clone();
+        let start = self.config.begin;
+        let isolation = self.shared.isolation;
+        self.jobs.spawn(async move {
+            Job::Begun(start_offsets::look_up(&client, wanted, start, isolation).await)
+        });
+    }
+
     /// The first offsets of partitions were looked up.
-    pub(super) fn begin(&mut self, begun: StartOffsets, now: Instant) {
-        let StartOffsets { topic, partitions, offsets } = begun;
-        for partition in partitions {
-            self.beginning.remove(&(topic.clone(), partition));
+    pub(super) fn begin(&mut self, topics: Vec<StartOffsets>, now: Instant) {
+        let errors: Vec<Error> = topics.into_iter().flat_map(|topic| self.keep_starts(topic, now)).collect();
+        if let Some(denied) = errors.iter().find(|error| error.kind() == ErrorKind::Denied) {
+            return self.end(denied);
         }
-        let mut late = None;
-        match offsets {
-            Ok(offsets) => {
-                for (partition, offset) in offsets {
-                    match (offset, self.given.get_mut(&(topic.clone(), partition))) {
-                        (Ok(offset), Some(given)) => given.begin = Some(offset),
-                        (Ok(_), None) => {}
-                        (Err(error), _) => late = Some(error.about(format_args!("{topic}:{partition}"))),
-                    }
-                }
-                // They are committed now. Otherwise the next member with these partitions would look them up again, and could
-                // get other offsets.
-                self.commit_at = self.commit_at.map(|_| now);
-            }
-            Err(error) => late = Some(error.about(&topic)),
-        }
-        if let Some(error) = &late {
-            if error.kind() == ErrorKind::Denied {
-                return self.end(error);
-            }
+
+        if let Some(error) = errors.first() {
             self.begin_at = Some(now + BACKOFF_MAX);
             if !self.is_late_told {
                 tracing::warn!("the start offsets are not known yet: {error}");
             }
         }
-        self.is_late_told = late.is_some();
+        self.is_late_told = !errors.is_empty();
+    }
+
+    /// Stores the first offsets of a topic, and returns the errors of those that were not found.
+    fn keep_starts(&mut self, found: StartOffsets, now: Instant) -> Vec<Error> {
+        let StartOffsets { topic, partitions, offsets } = found;
+        for partition in partitions {
+            self.beginning.remove(&(topic.clone(), partition));
+        }
+        let offsets = match offsets {
+            Ok(offsets) => offsets,
+            Err(error) => return vec![error.about(&topic)],
+        };
+
+        let mut errors = Vec::new();
+        for (partition, offset) in offsets {
+            match (offset, self.given.get_mut(&(topic.clone(), partition))) {
+                (Ok(offset), Some(given)) => given.begin = Some(offset),
+                (Ok(_), None) => {}
+                (Err(error), _) => errors.push(error.about(format_args!("{topic}:{partition}"))),
+            }
+        }
+
+        // They are committed now. Otherwise the next member with these partitions would look them up again, and could get other
+        // offsets.
+        self.commit_at = self.commit_at.map(|_| now);
+        errors
     }
 
     /// Commits what was handled since the last time, if it is time.
