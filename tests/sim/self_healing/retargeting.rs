@@ -5,7 +5,7 @@ use caudal_broker::node::Call;
 use caudal_broker::state::BalancerMode;
 
 use super::cluster::{Cluster, SECOND, partition};
-use super::operator::{nodes, reassign, set_mode};
+use super::operator::{drain, nodes, reassign, set_mode};
 use super::repairs::three_and;
 
 /// Node 1 is the controller. Partition 0 is on nodes 1, 2 and 3, and led by node 2.
@@ -46,6 +46,17 @@ impl Cluster {
         self.reach(&[2, 3, 4]);
         self.hosts[3].stale_until = self.ticks + 40 * SECOND;
     }
+}
+
+#[test]
+fn a_move_to_fewer_replicas_ends_although_the_remaining_broker_is_drained() {
+    let mut cluster = five();
+    cluster.observed.requested_factors.insert(partition(0), 1);
+    cluster.request(&reassign(0, &[3]));
+    cluster.request(&drain(3, true));
+
+    cluster.converge(30);
+    assert_eq!(cluster.voting_nodes(partition(0)), nodes(&[3]).into_iter().collect());
 }
 
 #[test]

@@ -333,6 +333,7 @@ impl LeaderView<'_> {
         if (lacks_room || is_unfit)
             && let Some(next) = self.successor()
             && (is_unfit || !live.full_disks.is_full(next))
+            && !self.would_hand_back(next)
         {
             return Step::HandOver(next);
         }
@@ -354,6 +355,12 @@ impl LeaderView<'_> {
     /// Whether the replica here should not vote any more.
     fn is_outsider(&self) -> bool {
         !self.placement.voters.contains(&self.placement.here)
+    }
+
+    /// Whether a move removes a replica, which would therefore return the leadership before the log here has been verified.
+    fn would_hand_back(&self, replica: ReplicaId) -> bool {
+        let is_leaving = !self.placement.voters.contains(&replica);
+        is_leaving && !self.is_outsider() && self.live.leadership.awaits_verification(self.placement)
     }
 
     /// Whether a follower can lead, and its broker should.
