@@ -82,6 +82,7 @@ impl<'a> Indexing<'a> {
         let (uncleaned_from, has_clean_files) = reader.uncleaned_from();
         if has_clean_files && settings.subject == Subject::Keys {
             summary.cleaned_to = uncleaned_from.0.min(summary.end.offset);
+            summary.clean_end = reader.clean_end().0;
         }
         Ok((Some(Run::in_memory(summary, entries, &settings.memory)), next_offset))
     }

@@ -62,10 +62,8 @@ pub(crate) fn step(snapshot: &Snapshot, settings: &Settings, log: (&Reader, i64)
     let first = if query.order == Order::Forward { query.offsets.start } else { query.offsets.end - 1 };
     let indexed = snapshot.start.offset..snapshot.end.min(stable).max(snapshot.start.offset);
 
-    // A log that has lost a clean file reads its segments again. They have records that the index has never seen.
-    let cleaned_to = snapshot.runs.iter().map(|run| run.summary.cleaned_to).max().unwrap_or_default();
-    let revived = (cleaned_to > 0).then(|| Hole { start: reader.uncleaned_from().0.0, end: cleaned_to });
-    let holes = || snapshot.holes().copied().chain(revived.filter(|hole| hole.start < hole.end));
+    let revived = revived_offsets(snapshot, reader);
+    let holes = || snapshot.holes().chain(&revived);
 
     // The part of the query around its first offset in which the index has either all records or none.
     let edges = holes().flat_map(|hole| [hole.start, hole.end]);
@@ -83,6 +81,22 @@ pub(crate) fn step(snapshot: &Snapshot, settings: &Settings, log: (&Reader, i64)
     let records = Records::new(reader, &query.inflated);
     let search = Search { runs: &snapshot.runs, order: query.order, offsets: offsets.clone(), records };
     search.run(settings, &query.keys).unwrap_or(Step::Unindexed(offsets))
+}
+
+/// Where the log may have records that the index has never seen, because the cleaner had removed them.
+fn revived_offsets(snapshot: &Snapshot, reader: &Reader) -> Vec<Hole> {
+    let summaries = || snapshot.runs.iter().map(|run| &run.summary);
+
+    // A log that has lost a clean file reads its segments again.
+    let cleaned_to = summaries().map(|summary| summary.cleaned_to).max().unwrap_or_default();
+    let revived = (cleaned_to > 0).then(|| Hole { start: reader.uncleaned_from().0.0, end: cleaned_to });
+
+    // Or it fetches the records from a replica that may not have cleaned them.
+    let clean_end = summaries().map(|summary| summary.clean_end).max().unwrap_or_default();
+    let fetched = reader.less_clean_than(Offset(clean_end)).into_iter();
+    let fetched = fetched.map(|offsets| Hole { start: offsets.start.0, end: offsets.end.0 });
+
+    revived.into_iter().chain(fetched).filter(|hole| hole.start < hole.end).collect()
 }
 
 /// Whether the log certainly has no committed record at an offset.
@@ -263,7 +277,8 @@ impl<'a> Records<'a> {
         let records = records.map_err(|_| Unreadable)?;
         self.read_bytes += records.bytes().max(stored.bytes.len());
 
-        let offsets = stored.header.base_offset..stored.header.last_offset() + 1;
+        let boundary = self.reader.clean_boundary_before(Offset(offset));
+        let offsets = stored.header.base_offset.max(boundary.0)..stored.header.last_offset() + 1;
         Ok(Some(Batch { offsets, records, is_partial }))
     }
 }

@@ -85,6 +85,9 @@ pub(crate) struct Summary {
     /// Records below this offset may have been read from clean files.
     #[prost(int64, tag = "9")]
     pub cleaned_to: i64,
+    /// The highest clean end that the log had while it was read.
+    #[prost(int64, tag = "10")]
+    pub clean_end: i64,
 }
 
 impl Summary {
@@ -100,6 +103,7 @@ impl Summary {
         self.misplaced_offset = next.misplaced_offset.or(self.misplaced_offset);
         self.holes.extend(&next.holes);
         self.cleaned_to = self.cleaned_to.max(next.cleaned_to);
+        self.clean_end = self.clean_end.max(next.clean_end);
         self
     }
 }

@@ -1,5 +1,6 @@
 //! Which clean file, or else which segment, holds each offset of a log.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::Offset;
@@ -177,6 +178,19 @@ impl Layout {
         (&self.pieces[..count], end)
     }
 
+    /// The offsets below `end` in pieces that are not cleaned up to it.
+    pub(super) fn less_clean_than(&self, end: Offset) -> Vec<Range<Offset>> {
+        let below = self.pieces.iter().take_while(|piece| piece.first < end);
+        let less_clean = below.filter(|piece| piece.file.summary.mapped_to < end.0);
+        less_clean.map(|piece| piece.first..piece.next.min(end)).collect()
+    }
+
+    /// The last offset, up to this one, at which a piece begins or ends.
+    pub(super) fn boundary_before(&self, offset: Offset) -> Offset {
+        let begun = &self.pieces[..self.pieces.partition_point(|piece| piece.first <= offset)];
+        begun.last().map_or(Offset(0), |piece| if offset < piece.next { piece.first } else { piece.next })
+    }
+
     /// The offsets that neither a clean file nor a segment holds.
     pub(super) fn gaps(&self) -> Vec<OffsetRange> {
         let (mut gaps, mut offset) = (Vec::new(), self.log_start);
@@ -243,5 +257,24 @@ mod tests {
         assert_eq!(clean_end(&[(0, 10, 30), (10, 30, 30)]), 30);
         assert_eq!(clean_end(&[(0, 10, 30), (10, 20, 0), (20, 30, 30)]), 10, "the second was fetched");
         assert_eq!(clean_end(&[(0, 10, 25), (10, 30, 30)]), 25, "the first has not met the last keys");
+    }
+
+    #[test]
+    fn a_fetched_file_is_less_clean_until_the_cleaner_has_caught_up() {
+        let less_clean = |files| -> Vec<_> {
+            let ranges = layout(0, files).0.less_clean_than(Offset(30));
+            ranges.iter().map(|range| (range.start.0, range.end.0)).collect()
+        };
+
+        assert_eq!(less_clean(&[(0, 10, 50), (10, 40, 30), (40, 50, 0)]), []);
+        assert_eq!(less_clean(&[(0, 10, 30), (10, 20, 0), (20, 30, 30)]), [(10, 20)]);
+        assert_eq!(less_clean(&[(0, 39, 0), (0, 11, 11)]), [(0, 11), (11, 30)]);
+    }
+
+    #[test]
+    fn both_ends_of_a_piece_are_boundaries() {
+        let (layout, _) = layout(0, &[(5, 10, 20), (10, 20, 20)]);
+        let boundaries = [4, 5, 9, 10, 19, 20, 99].map(|offset| layout.boundary_before(Offset(offset)).0);
+        assert_eq!(boundaries, [0, 5, 5, 10, 10, 20, 20]);
     }
 }

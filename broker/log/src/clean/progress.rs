@@ -1,5 +1,7 @@
 //! How far a log is cleaned, and what it lacks: for its replica, for the cleaner and for operators.
 
+use std::ops::Range;
+
 use caudal_broker_base::ids::{Index, Offset, ReplicaId};
 
 use super::format::{Held, Summary, digest_of};
@@ -295,6 +297,22 @@ impl Reader {
         let layout = self.shared().clean.layout();
         let (pieces, offset) = layout.before_segments();
         (offset, !pieces.is_empty())
+    }
+
+    /// Below this offset, the log has only held records and the newest record of each key.
+    pub fn clean_end(&self) -> Offset {
+        self.shared().clean.layout().clean_end()
+    }
+
+    /// The offsets below an earlier clean end that may have superseded records again, because they were fetched since.
+    pub fn less_clean_than(&self, earlier_end: Offset) -> Vec<Range<Offset>> {
+        self.shared().clean.layout().less_clean_than(earlier_end)
+    }
+
+    /// The last offset, up to this one, at which a clean file begins or ends. That may be inside a batch: the batch that is
+    /// read for this offset may then have earlier records that the cleaner has removed.
+    pub fn clean_boundary_before(&self, offset: Offset) -> Offset {
+        self.shared().clean.layout().boundary_before(offset)
     }
 
     pub fn clean_status(&self) -> CleanStatus {
