@@ -85,8 +85,6 @@ class Site:
             AWS_ENDPOINT_URL=f"http://{SWITCH}:{self.gateway.port}",
             CAUDAL_CLUSTER_KEY=(directory / "key").read_text(),
             XDG_CONFIG_HOME=str(directory),
-            # gRPC would otherwise stop its threads whenever this process starts another one.
-            GRPC_ENABLE_FORK_SUPPORT="0",
             no_proxy=",".join(["127.0.0.1", SWITCH, *(host.address for host in self.hosts)]),
         )
         self.seeds = "cluster.seeds=" + ",".join(self.addresses("peer").split(",")[:SEEDS])
