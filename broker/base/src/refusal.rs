@@ -224,7 +224,7 @@ pub enum Refusal {
     VersionConflict { topic: String, version: String },
     /// The id and the key are those of a record with another value.
     #[error(
-        "topic {topic} has a record with the id {id:?} and this key, but with another value: give each record its own id"
+        "the id {id:?} and this key have another value in topic {topic} or earlier in this request: repeat a record byte for byte, and give a new record its own id"
     )]
     IdReused { topic: String, id: String },
     /// `what` is a part of the write, and `why` says how to make it possible.

@@ -115,6 +115,9 @@ fn a_field_gives_each_record_its_id_within_its_key() {
     assert_eq!(places(&post(&keyed, query, &format!("[{b}, {c}, {a}]"))), "0@1* 0@2 0@0*");
 
     post(&sender, query, r#"{"k": 1, "p": {"id": 7}, "more": 1}"#).assert(422, "ID_REUSED");
+    // Neither record is stored, so the error must not claim that the topic has one.
+    let clash = r#"[{"k": 3, "p": {"id": 1}}, {"k": 3, "p": {"id": 1}, "more": 1}]"#;
+    post(&sender, query, clash).assert(422, "or earlier in this request");
     let long = format!("{:?}", "x".repeat(256));
     for (id, words) in [("null", "id_field"), (r#""""#, "records[1]"), (long.as_str(), "255")] {
         let body = format!(r#"[{{"k": 3, "p": {{"id": 1}}}}, {{"k": 3, "p": {{"id": {id}}}}}]"#);
