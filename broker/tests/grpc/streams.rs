@@ -192,6 +192,22 @@ impl Reading {
         }
     }
 
+    async fn error(&mut self) -> (u32, Reason) {
+        loop {
+            match self.next().await {
+                Told::Error(ended) => return (ended.subscription, ended.error.unwrap().reason()),
+                Told::Heartbeat(_) => {}
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    /// Waits until the broker has handled all earlier requests. It handles them in order, and rejects this one.
+    async fn catch_up(&mut self) {
+        self.subscribe(99, 99, 0).await;
+        assert_eq!(self.error().await, (99, Reason::UnknownPartition));
+    }
+
     async fn heartbeat(&mut self) -> v1::FetchHeartbeat {
         match self.next().await {
             Told::Heartbeat(heartbeat) => heartbeat,
@@ -301,15 +317,16 @@ async fn a_seek_is_told_by_its_generation_and_a_pause_is_kept() {
     let batches = reading.batches().await;
     assert_eq!((batches.generation, batches.batches.len()), (1, 6));
     reading.ask(Ask::Pause(v1::FetchPause { subscription: 1 })).await;
-    // What is asked on a stream is done in order: the heartbeat shows that the pause was.
-    reading.heartbeat().await;
+    reading.catch_up().await;
     fill(&mut clients, 0, 3, 10).await;
+    // This skips the heartbeats that were sent before the write.
+    reading.catch_up().await;
     let tail = reading.heartbeat().await.tails.remove(0);
     assert_eq!((tail.next_offset, tail.high_watermark), (10, 13));
     reading.ask(Ask::Resume(v1::FetchResume { subscription: 1 })).await;
     assert_eq!(reading.values(1, 3).await.len(), 3);
     reading.ask(Ask::Unsubscribe(v1::FetchUnsubscribe { subscription: 1 })).await;
-    reading.heartbeat().await;
+    reading.catch_up().await;
     assert_eq!(reading.heartbeat().await.tails, []);
 }
 
@@ -324,21 +341,13 @@ async fn a_subscription_ends_alone() {
     let cases = [(1, 0, 99, Reason::OffsetOutOfRange), (2, 5, 0, Reason::UnknownPartition)];
     for (subscription, partition, offset, reason) in cases {
         reading.subscribe(subscription, partition, offset).await;
-        let Told::Error(error) = reading.next().await else { panic!() };
-        assert_eq!((error.subscription, error.error.unwrap().reason()), (subscription, reason));
+        assert_eq!(reading.error().await, (subscription, reason));
     }
     reading.subscribe(3, 0, 0).await;
     assert_eq!(reading.values(3, 1).await.len(), 1);
     let request = v1::DeleteTopicsRequest { names: vec!["t".to_owned()], validate_only: false };
     clients.topics.delete_topics(request).await.unwrap();
-    let ended = loop {
-        match reading.next().await {
-            Told::Heartbeat(_) => {}
-            Told::Error(error) => break error,
-            other => panic!("{other:?}"),
-        }
-    };
-    assert_eq!((ended.subscription, ended.error.unwrap().reason()), (3, Reason::UnknownTopicId));
+    assert_eq!(reading.error().await, (3, Reason::UnknownTopicId));
 }
 
 #[tokio::test]
