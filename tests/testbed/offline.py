@@ -31,6 +31,8 @@ def isolate() -> None:
         AWS_EC2_METADATA_DISABLED="true",
         AWS_EC2_METADATA_SERVICE_ENDPOINT=f"http://{closed}",
         OTEL_SDK_DISABLED="true",
+        # The loop above has removed this setting of `tests/__init__.py`.
+        GRPC_ENABLE_FORK_SUPPORT="0",
         http_proxy=f"http://{closed}",
         https_proxy=f"http://{closed}",
         no_proxy="127.0.0.1",
